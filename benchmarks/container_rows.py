@@ -36,7 +36,7 @@ from objstore.core.limits import Limits
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
 from objstore.ring.formats.ring_file import load
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from tests.support.cluster import like_a_newcomers
@@ -151,7 +151,7 @@ def notice(root: Path, rows: int) -> None:
         def put() -> None:
             assert cluster.request("PUT", next(names), bytes(4096))[0] == 201
 
-        def send(node: Node) -> None:
+        def send(node: ReplicaLocation) -> None:
             target = f"/{node.name}/{partition}/{own.secrets.hash_path(account, 'c')}"
             for call in _merges(rows):
                 answer = cluster.ask("REPLICATE", target, {}, call, address=node.replication_address)

@@ -27,21 +27,21 @@ from objstore.db import on_disk
 from objstore.db.account import broker
 from objstore.db.connection import connect
 from objstore.db.container import broker as container
-from objstore.db.kind import Kind
+from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
-from objstore.replication.in_sync_cache import Agreements
+from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.disk.change_tokens import SETTLED_S
+from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 
 ACCOUNT = "AUTH_admin"
 BODY = b"0123456789abcdef" * 64
@@ -91,7 +91,7 @@ def fill(directory: ClusterDirectory, contents: Contents) -> None:
         _Disks(directory).add_account(contents, now)
         for result in [pool.apply_async(_hash, (directory, node)) for node in directory.node_names()]:
             result.get()
-    time.sleep(2 * SETTLED_S)
+    time.sleep(2 * STABLE_AFTER_S)
     _agree(directory)
 
 
@@ -129,7 +129,7 @@ def _agree(directory: ClusterDirectory) -> None:
     for kind, ring in disks.rings.items():
         stamps = {node: disks.stamps(kind, node, range(ring.partition_count)) for node in directory.node_names()}
         for node in directory.node_names():
-            agreements = Agreements(time.monotonic)
+            agreements = InSyncCache(time.monotonic)
             for partition in disks.partitions(kind, node):
                 copies = {disks.node(kind, each): each for each in ring.primaries(partition)}
                 del copies[node]
@@ -197,14 +197,14 @@ class _Disks:
 
         self.add_database(broker.KIND, (ACCOUNT,), initialize)
 
-    def places(self, node: str) -> PartitionPlaces:
-        return PartitionPlaces(Devices(self._directory.nodes / node, False), HastyFs())
+    def places(self, node: str) -> PartitionDirectories:
+        return PartitionDirectories(Devices(self._directory.nodes / node, False), HastyFs())
 
     def stamps(self, kind: str, node: str, partitions: Sequence[int]) -> list[bytes]:
         now_s = time.time()
         if kind == "object":
             return self.places(node).stamps(DEVICE, 0, partitions, now_s)
-        return on_disk.stamps(f"{self._directory.nodes}/{node}/{DEVICE}", f"{kind}s", partitions, now_s)
+        return on_disk.change_tokens(f"{self._directory.nodes}/{node}/{DEVICE}", f"{kind}s", partitions, now_s)
 
     def partitions(self, kind: str, node: str) -> list[int]:
         return on_disk.partitions(f"{self._directory.nodes}/{node}/{DEVICE}", f"{kind}s")
@@ -235,7 +235,7 @@ class _Disks:
             os.link(f"{self._device('object', first)}/{below}/{file}", f"{target}/{file}")
 
     def add_database(
-        self, kind: Kind, names: tuple[str, ...], initialize: Callable[[sqlite3.Connection, str], None]
+        self, kind: DatabaseKind, names: tuple[str, ...], initialize: Callable[[sqlite3.Connection, str], None]
     ) -> None:
         """Made once, in memory; the replicas differ in an id of always the same length."""
         digest = self._cluster.secrets.digest(*names)
@@ -253,10 +253,10 @@ class _Disks:
             os.makedirs(place.directory)
             Path(place.new_path).write_bytes(content.replace(new_id.encode(), str(uuid.uuid4()).encode()))
 
-    def _device(self, kind: str, node: Node) -> str:
+    def _device(self, kind: str, node: ReplicaLocation) -> str:
         return f"{self._directory.nodes}/{self.node(kind, node)}/{node.name}"
 
-    def node(self, kind: str, node: Node) -> str:
+    def node(self, kind: str, node: ReplicaLocation) -> str:
         return self._nodes[kind, node.address[1]]
 
 

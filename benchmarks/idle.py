@@ -51,7 +51,7 @@ def pss_mb(pid: int) -> float:
 
 def measure(directory: Path, seconds: float) -> list[dict[str, object]]:
     """One row per process: pid, role, node, pss_mb, cpu_percent."""
-    processes = control.ask(directory / "run", {"do": "status"})["processes"]
+    processes = control.send_command(directory / "run", {"do": "status"})["processes"]
     before = {row["pid"]: cpu_s(row["pid"]) for row in processes}
     begin = time.monotonic()
     time.sleep(seconds)

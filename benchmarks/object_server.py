@@ -30,7 +30,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.dispatch import BackendApp
 from objstore.object.app import build
 from objstore.object.settings import ObjectServerSettings
-from objstore.object.updates.container_updates import Delivery
+from objstore.object.updates.container_updates import UpdateDelivery
 from objstore.object.updates.delivery import ContainerReplica
 from objstore.wire.container_update import ContainerUpdate
 
@@ -98,7 +98,7 @@ class SocketSink:
 
 
 class Bench:
-    def __init__(self, root: Path, delivery: Delivery | None) -> None:
+    def __init__(self, root: Path, delivery: UpdateDelivery | None) -> None:
         """delivery: None for the real one."""
         (root / "sda").mkdir(parents=True)
         pairs = {"devices": str(root), "mount_check": "no", "fallocate_reserve": "1%"}

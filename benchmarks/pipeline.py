@@ -16,7 +16,7 @@ from objstore.cache.memory import MemoryCache
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.limits import Limits
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, Outcome, WSGIApp
+from objstore.http.wsgi.environ import Environ, ExchangeOutcome, WSGIApp
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import BytesInput
 from objstore.middleware.auth.tempauth.filter import Tempauth
@@ -27,7 +27,7 @@ from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from objstore.middleware.listing_formats import ListingFormats
 from objstore.middleware.monitoring.healthcheck import Healthcheck, HealthcheckSettings
 from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings
-from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.copy import CopyFilter
 from objstore.middleware.objects.dlo import Dlo, DloSettings
 from objstore.middleware.objects.slo.filter import Slo
 from objstore.middleware.objects.slo.settings import SloSettings
@@ -90,7 +90,7 @@ FILTERS: tuple[tuple[str, Callable[[WSGIApp], WSGIApp]], ...] = (
     ("versioned_writes", lambda app: VersionedWrites(app, VersionedWritesSettings(), Limits())),
     ("dlo", lambda app: Dlo(app, DloSettings(), 10000)),
     ("slo", lambda app: Slo(app, SloSettings())),
-    ("copy", lambda app: Copy(app, Limits())),
+    ("copy", lambda app: CopyFilter(app, Limits())),
     ("tempauth", tempauth),
     ("listing_formats", ListingFormats),
     ("cache", lambda app: Cache(app, MemoryCache())),
@@ -123,7 +123,7 @@ def environ(token: str) -> Environ:
 
 def cost_us(app: WSGIApp, token: str, requests: int) -> float:
     """CPU time of one request less that of making its environ; best of three."""
-    outcome = Outcome(200, 0, 4096, 0.001, 0.001, True)
+    outcome = ExchangeOutcome(200, 0, 4096, 0.001, 0.001, True)
     best = float("inf")
     for _ in range(3):
         started = time.process_time()

@@ -12,16 +12,16 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.settings import reads
 from objstore.db.account.broker import KIND
-from objstore.dbserver.server import DatabaseNode
+from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.dispatch import BackendApp, Handler
-from objstore.replication.databases.read_repair import DatabaseLevels
+from objstore.replication.databases.read_repair import DatabaseRepairHandlers
 from objstore.runtime.clock import Clock, SystemClock
 
 logger = logging.getLogger("objstore.account")
 
 
 def make_app(settings: AccountServerSettings, cluster: Cluster, clock: Clock) -> BackendApp:
-    service = AccountService(DatabaseNode.of(KIND, settings, cluster, clock, logger))
+    service = AccountService(DatabaseServer.of(KIND, settings, cluster, clock, logger))
     handlers: dict[str, Handler] = {
         "DELETE": partial(change.delete, service),
         "GET": partial(read.get, service),
@@ -29,7 +29,7 @@ def make_app(settings: AccountServerSettings, cluster: Cluster, clock: Clock) ->
         "POST": partial(change.post, service),
         "PUT": partial(put.put, service),
     }
-    repair = DatabaseLevels.of(service.node)
+    repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
     return service.node.app(handlers, replicating, repair.handlers)
 

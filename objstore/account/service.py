@@ -9,7 +9,7 @@ from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.account.broker import AccountBroker
-from objstore.dbserver.server import DatabaseNode
+from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
 
 META_PREFIX = "x-account-meta-"
@@ -18,7 +18,7 @@ KEPT_PREFIXES = (META_PREFIX, "x-account-sysmeta-")
 
 @dataclass(frozen=True, slots=True)
 class AccountService:
-    node: DatabaseNode
+    node: DatabaseServer
 
     def broker(self, path: BackendPath) -> AccountBroker:
         """Returns the broker of the account that a path names. Raises DeviceUnavailable."""
@@ -35,4 +35,4 @@ def metadata_of(request: Request, timestamp: Timestamp) -> meta.Metadata:
 
     Raises BadRequest.
     """
-    return meta.stamped(metadata_headers.stored(request.headers("x-account-"), KEPT_PREFIXES), timestamp)
+    return meta.with_timestamp(metadata_headers.stored(request.headers("x-account-"), KEPT_PREFIXES), timestamp)

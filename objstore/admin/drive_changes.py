@@ -12,7 +12,7 @@ from dataclasses import dataclass, fields
 from typing import Any
 
 from objstore.admin import journal, node_removal
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.rebalance.changes import (
     AddDrives,
     Change,
@@ -25,9 +25,9 @@ from objstore.cluster.rebalance.changes import (
     RemoveNode,
     ReplaceDrive,
 )
-from objstore.cluster.rebalance.local_drives import Look
+from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.node_addresses import devices_of, name_of
-from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.setup.new_rings import WEIGHT
 from objstore.core.errors import DomainError
 from objstore.ring.model import Device
@@ -37,14 +37,14 @@ WEIGHT_MAX = 1e12
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class ResolvedChange:
     """A change that is ready to be planned.
 
     prepare: Prepares the new drive, after which the rings may include it. It is None if no drive is added.
     """
 
     change: Change
-    usage: Usage
+    usage: DriveUsage
     prepare: Callable[[], None] | None = None
 
 
@@ -87,10 +87,10 @@ class PlannedDrive:
     bytes: int
 
 
-def wanted(rings: Rings, request: ChangeRequest) -> Wanted:
+def resolve_change(rings: RingAdmin, request: ChangeRequest) -> ResolvedChange:
     """Resolves a request against the cluster's rings. Raises UnknownNode, WrongZone or DriveUnreachable."""
     if request.action == "continue":
-        return Wanted(Continue(), rings.usage())
+        return ResolvedChange(Continue(), rings.usage())
     node, drive, is_lost = rings.node(request.node), request.drive, request.is_lost
     match request.action:
         case "add":
@@ -109,7 +109,7 @@ def wanted(rings: Rings, request: ChangeRequest) -> Wanted:
     raise AssertionError(f"{request.action} is none of ACTIONS")
 
 
-def _zone(rings: Rings, node: NodeAddress, requested: int | None) -> tuple[int, int]:
+def _zone(rings: RingAdmin, node: NodeAddress, requested: int | None) -> tuple[int, int]:
     """Returns (region, zone) for a new drive. Raises WrongZone."""
     found = zone_of(rings, node)
     if found is None:
@@ -123,20 +123,20 @@ def _zone(rings: Rings, node: NodeAddress, requested: int | None) -> tuple[int, 
     return found
 
 
-def zone_of(rings: Rings, node: NodeAddress) -> tuple[int, int] | None:
+def zone_of(rings: RingAdmin, node: NodeAddress) -> tuple[int, int] | None:
     """Returns the (region, zone) that a node's drives share, or None if the node has no drives."""
     return min(((device.region, device.zone) for device in _devices(rings, node)), default=None)
 
 
 def add(
-    rings: Rings,
+    rings: RingAdmin,
     node: NodeAddress,
     drive: str,
     zone: tuple[int, int],
     weight: float | None = None,
     *,
     may_have_data: bool = False,
-) -> Wanted:
+) -> ResolvedChange:
     """Returns the change that adds a drive.
 
     zone: The result of zone_of(), or the zone for the node's first drive.
@@ -144,49 +144,49 @@ def add(
     """
     look = rings.look(node, new=drive)
     new = NewDrive(drive, weight or _weight(rings, node, look))
-    return Wanted(
+    return ResolvedChange(
         AddDrives(node, zone[1], (new,), zone[0]),
-        look.usage.and_of(rings.usage()),
+        look.usage.merged_with(rings.usage()),
         lambda: rings.prepare(node, drive, may_have_data=may_have_data),
     )
 
 
-def drain(rings: Rings, node: NodeAddress, drive: str) -> Wanted:
-    return Wanted(DrainDrive(node, drive), rings.usage())
+def drain(rings: RingAdmin, node: NodeAddress, drive: str) -> ResolvedChange:
+    return ResolvedChange(DrainDrive(node, drive), rings.usage())
 
 
 def replace(
-    rings: Rings, node: NodeAddress, drive: str, by: str, *, is_lost: bool = False, may_have_data: bool = False
-) -> Wanted:
+    rings: RingAdmin, node: NodeAddress, drive: str, by: str, *, is_lost: bool = False, may_have_data: bool = False
+) -> ResolvedChange:
     """Returns the change that replaces a drive.
 
     is_lost means that the old drive has failed and will never be read again.
     """
-    return Wanted(
+    return ResolvedChange(
         ReplaceDrive(node, drive, by, is_lost),
-        rings.look(node, new=by).usage.and_of(rings.usage()),
+        rings.look(node, new=by).usage.merged_with(rings.usage()),
         lambda: rings.prepare(node, by, may_have_data=may_have_data),
     )
 
 
-def remove(rings: Rings, node: NodeAddress, drive: str, *, is_lost: bool = False) -> Wanted:
+def remove(rings: RingAdmin, node: NodeAddress, drive: str, *, is_lost: bool = False) -> ResolvedChange:
     """Returns the change that removes a drive. Raises DriveUnreachable, unless is_lost is set."""
     left = None if is_lost else rings.left_on(node, [drive])
-    return Wanted(RemoveDrive(node, drive, left, is_lost), rings.usage())
+    return ResolvedChange(RemoveDrive(node, drive, left, is_lost), rings.usage())
 
 
-def drain_node(rings: Rings, node: NodeAddress) -> Wanted:
-    return Wanted(DrainNode(node), rings.usage())
+def drain_node(rings: RingAdmin, node: NodeAddress) -> ResolvedChange:
+    return ResolvedChange(DrainNode(node), rings.usage())
 
 
-def remove_node(rings: Rings, node: NodeAddress, *, is_lost: bool = False) -> Wanted:
+def remove_node(rings: RingAdmin, node: NodeAddress, *, is_lost: bool = False) -> ResolvedChange:
     """Returns the change that removes a node. Raises DriveUnreachable, unless is_lost is set."""
     drives = {device.device for device in _devices(rings, node)}
     left = None if is_lost else rings.left_on(node, sorted(drives))
-    return Wanted(RemoveNode(node, left, is_lost), rings.usage())
+    return ResolvedChange(RemoveNode(node, left, is_lost), rings.usage())
 
 
-def apply(rings: Rings, wanted: Wanted, version: int, author: str) -> int:
+def apply(rings: RingAdmin, wanted: ResolvedChange, version: int, author: str) -> int:
     """Applies a change that was planned for this ring version, records it in the journal, and returns the new version.
 
     The caller must have called prepare(). Raises VersionConflict or ChangeRefused. After any other error the change may
@@ -194,7 +194,7 @@ def apply(rings: Rings, wanted: Wanted, version: int, author: str) -> int:
     """
     with node_removal.following(rings.directory, wanted.change):
         installed = rings.planner().apply(wanted.change, version, wanted.usage)
-        journal.note(rings.directory, author, *words_of(wanted.change))
+        journal.note(rings.directory, author, *command_words(wanted.change))
     return installed.version
 
 
@@ -210,7 +210,7 @@ def drives_of(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[Planne
     return [PlannedDrive(name, gains[name], gives[name], sizes[name]) for name in sorted({*gains, *gives})]
 
 
-def words_of(change: Change) -> list[str]:
+def command_words(change: Change) -> list[str]:
     """Returns the words of the equivalent command, without `objstore` and DIR."""
     match change:
         case AddDrives(node=node, drives=drives):
@@ -233,11 +233,11 @@ def _lost(is_lost: bool) -> list[str]:
     return ["--lost"] if is_lost else []
 
 
-def _devices(rings: Rings, node: NodeAddress) -> list[Device]:
+def _devices(rings: RingAdmin, node: NodeAddress) -> list[Device]:
     return [device for name, ring in rings.rings.items() for device in devices_of(ring, name.partition("-")[0], node)]
 
 
-def _weight(rings: Rings, node: NodeAddress, look: Look) -> float:
+def _weight(rings: RingAdmin, node: NodeAddress, look: DriveInspection) -> float:
     """Returns the default weight of a new drive.
 
     The weight follows the drive's size if the cluster weights by size and the drive has its own file system. Otherwise

@@ -33,7 +33,7 @@ def note(directory: ClusterDirectory, author: str, *words: str) -> None:
         file.close()
 
 
-def who_runs_this(environ: Mapping[str, str]) -> str:
+def current_author(environ: Mapping[str, str]) -> str:
     """Returns the local user who runs this command. Under sudo, this is the user who invoked sudo."""
     if environ.get("SUDO_USER"):
         return environ["SUDO_USER"]

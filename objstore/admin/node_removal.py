@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import removed_nodes
 from objstore.cluster.local.servers import is_in_rings
@@ -25,7 +25,7 @@ class NotReloaded(DomainError):
 @contextmanager
 def following(directory: ClusterDirectory, change: Change) -> Iterator[None]:
     """Stops or starts the affected node after the block has changed the rings. Raises NotReloaded or OSError."""
-    if is_of_several(directory) or not isinstance(change, RemoveNode | AddDrives):
+    if is_multi_node(directory) or not isinstance(change, RemoveNode | AddDrives):
         yield
         return
     node = change.node.name
@@ -43,7 +43,7 @@ def following(directory: ClusterDirectory, change: Change) -> Iterator[None]:
 
 def mark_earlier_removals(directory: ClusterDirectory) -> None:
     """Marks the nodes that an earlier release removed, which left only an entry in the journal."""
-    if is_of_several(directory):
+    if is_multi_node(directory):
         return
     with suppress(OSError):  # Without a journal, such a node is started as before.
         journal = directory.log_file("changes", "-").read_text(errors="replace")
@@ -56,7 +56,7 @@ def mark_earlier_removals(directory: ClusterDirectory) -> None:
 
 def _reload(directory: ClusterDirectory, node: str) -> None:
     try:
-        reply = control.ask(directory.run, {"do": "reload", "node": node})
+        reply = control.send_command(directory.run, {"do": "reload", "node": node})
     except control.NotRunning:
         return
     if not reply.get("ok"):

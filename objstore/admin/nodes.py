@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.admin import journal
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import ask_supervisor
-from objstore.cluster.agent.client import HolderClient, connect, is_of_several
+from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.core.errors import DomainError
 
 
-class OneMachine(DomainError):
+class SingleHostCluster(DomainError):
     """The operation needs a multi-machine cluster. Here no node can join, and no other node has builders or keys."""
 
 
@@ -51,7 +51,7 @@ class AnyNodes(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Nodes:
+class LocalNodes:
     """The node operations of a local directory. `author` is recorded in the journal.
 
     Every method may raise DomainError, ChangeRefused or OSError.
@@ -85,16 +85,16 @@ class Nodes:
         return message
 
     def pause(self, *, is_paused: bool) -> None:
-        client = Rings(self.directory).client
+        client = RingAdmin(self.directory).client
         if client is None:
-            Holder(self.directory.etc).pause(is_paused)
+            RingCoordinator(self.directory.etc).pause(is_paused)
         else:
             client.pause(is_paused=is_paused)
         self._note("ring", "pause" if is_paused else "resume")
 
-    def _client(self) -> HolderClient:
-        if not is_of_several(self.directory):
-            raise OneMachine(
+    def _client(self) -> CoordinatorClient:
+        if not is_multi_node(self.directory):
+            raise SingleHostCluster(
                 f"{self.directory.root}: all nodes are on one machine ({self.directory.etc / MEMBERS_FILE} is "
                 "missing); create a cluster that other nodes can join with: objstore init DIR --zone z1 "
                 "--drives PATH ..."

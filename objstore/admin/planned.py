@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.admin import drive_changes
-from objstore.admin.drive_changes import ChangeRequest, Wanted
-from objstore.admin.remote.client import Console
-from objstore.admin.rings import Rings
+from objstore.admin.drive_changes import ChangeRequest, ResolvedChange
+from objstore.admin.remote.client import ConsoleClient
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.rebalance.changes import NodeAddress, address_from_json
 from objstore.cluster.rebalance.plan import ChangePlan, plan_from_json
 from objstore.cluster.strict_json import Fields
@@ -18,7 +18,7 @@ _NODES_MAX = 10_000
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class PlannedChange:
     """The plan of a change.
 
     nodes: The address of each node, by name.
@@ -36,7 +36,7 @@ class AnyChange(Protocol):
     @property
     def where(self) -> str: ...
 
-    def plan(self) -> Planned:
+    def plan(self) -> PlannedChange:
         """Returns the plan without changing anything."""
         ...
 
@@ -57,17 +57,17 @@ class AnyChange(Protocol):
 class LocalChange:
     """A change to the cluster in a local directory. `author` is recorded in the journal."""
 
-    rings: Rings
-    wanted: Wanted
+    rings: RingAdmin
+    wanted: ResolvedChange
     author: str
 
     @property
     def where(self) -> str:
         return str(self.rings.directory.root)
 
-    def plan(self) -> Planned:
+    def plan(self) -> PlannedChange:
         plan = self.rings.planner().plan(self.wanted.change, self.wanted.usage)
-        return Planned(plan, self.rings.nodes, needs_up=self.rings.client is None)
+        return PlannedChange(plan, self.rings.nodes, needs_up=self.rings.client is None)
 
     def prepare(self) -> None:
         if self.wanted.prepare is not None:
@@ -79,14 +79,14 @@ class LocalChange:
 
 @dataclass(frozen=True, slots=True)
 class RemoteChange:
-    console: Console
+    console: ConsoleClient
     request: ChangeRequest
 
     @property
     def where(self) -> str:
         return self.console.address
 
-    def plan(self) -> Planned:
+    def plan(self) -> PlannedChange:
         return self.console.ask(_planned, "POST", "drive-plans", fields=self.request.to_json())
 
     def prepare(self) -> None:
@@ -97,6 +97,6 @@ class RemoteChange:
         return self.console.ask(lambda response: response.number("version"), "POST", "drive-changes", fields=fields)
 
 
-def _planned(response: Fields) -> Planned:
+def _planned(response: Fields) -> PlannedChange:
     nodes = [address_from_json(each.plain()) for each in response.objects("nodes", _NODES_MAX)]
-    return Planned(plan_from_json(response.plain()["plan"]), {node.name: node for node in nodes})
+    return PlannedChange(plan_from_json(response.plain()["plan"]), {node.name: node for node in nodes})

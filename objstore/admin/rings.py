@@ -11,17 +11,17 @@ from functools import cached_property
 from pathlib import Path
 
 from objstore.cluster.agent.admission import address_of
-from objstore.cluster.agent.client import HolderClient, connect, is_of_several
+from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.local.servers import PROXY_NODE, ServerFile, glance, read_servers
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_servers, scan_servers
 from objstore.cluster.rebalance.changes import NodeAddress
-from objstore.cluster.rebalance.coordinator import Holder, Planner
-from objstore.cluster.rebalance.local_drives import LocalDrives, Look
+from objstore.cluster.rebalance.coordinator import Planner, RingCoordinator
+from objstore.cluster.rebalance.local_drives import DriveInspection, LocalDrives
 from objstore.cluster.rebalance.node_addresses import of_servers
-from objstore.cluster.rebalance.plan import Usage
-from objstore.cluster.rebalance.usage import measured
-from objstore.cluster.state.members import Member
-from objstore.cluster.state.node_state import ClusterFacts
+from objstore.cluster.rebalance.plan import DriveUsage
+from objstore.cluster.rebalance.usage import measure_usage
+from objstore.cluster.state.members import ClusterMember
+from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.core.errors import DomainError
 from objstore.ring.formats.ring_file import load
@@ -32,12 +32,12 @@ class UnknownNode(DomainError):
     """No node has this name or address, or several nodes have the address."""
 
 
-class Unseen(DomainError):
+class DriveUnreachable(DomainError):
     """A drive cannot be inspected, so it is unknown whether the drive is empty."""
 
 
 @dataclass(frozen=True)
-class Rings:
+class RingAdmin:
     """Access to the rings and nodes of a cluster directory. Each property is loaded on first use and then cached.
 
     Every member may raise DomainError, ConfigError or OSError.
@@ -53,7 +53,7 @@ class Rings:
     @cached_property
     def _with_removed(self) -> list[ServerFile]:
         removed = set(self.directory.node_names()) - {server.node for server in self.servers}
-        files = glance(self.directory, with_removed=True) if removed else []
+        files = scan_servers(self.directory, with_removed=True) if removed else []
         return [*self.servers, *(server for server in files if server.node in removed)]
 
     @cached_property
@@ -64,12 +64,12 @@ class Rings:
         return of_servers(self.servers)
 
     @cached_property
-    def client(self) -> HolderClient | None:
+    def client(self) -> CoordinatorClient | None:
         """The client of the ring coordinator, or None in a single-machine cluster."""
-        return connect(self.directory) if is_of_several(self.directory) else None
+        return connect(self.directory) if is_multi_node(self.directory) else None
 
     @cached_property
-    def cluster(self) -> tuple[ClusterFacts | None, str]:
+    def cluster(self) -> tuple[ClusterView | None, str]:
         """The ring coordinator's view of all nodes and "", or None and the error.
 
         A single-machine cluster has (None, "").
@@ -84,7 +84,7 @@ class Rings:
     @property
     def has_builders(self) -> bool:
         """Whether the local builders are authoritative. A former ring coordinator may still have outdated ones."""
-        return self.client is None or self.client.is_holder
+        return self.client is None or self.client.is_coordinator
 
     @cached_property
     def rings(self) -> Mapping[str, Ring]:
@@ -94,7 +94,7 @@ class Rings:
 
     def planner(self) -> Planner:
         """Returns the ring coordinator, which plans and applies changes."""
-        return self.client or Holder(self.directory.etc)
+        return self.client or RingCoordinator(self.directory.etc)
 
     def node(self, name: str) -> NodeAddress:
         """Returns a node by name, or by address if the address is unique. Raises UnknownNode."""
@@ -113,7 +113,7 @@ class Rings:
         role = f"{kind}-server"
         return next((each for each in self._with_removed if (each.node, each.role) == (node.name, role)), None)
 
-    def look(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> Look:
+    def look(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> DriveInspection:
         """Inspects drives of a node, through its agent if it is remote. LocalDrives describes `held` and `new`."""
         local = self._local_drives(node)
         if local is not None:
@@ -130,7 +130,7 @@ class Rings:
         try:
             return self.look(node, drives).left
         except (DomainError, OSError) as error:
-            raise Unseen(
+            raise DriveUnreachable(
                 f"{error}; cannot inspect the drives of {node.name}; if the node is permanently lost, add --lost"
             ) from None
 
@@ -143,12 +143,12 @@ class Rings:
         client, member = self._remote(node)
         client.prepare(member, drive, may_have_data=may_have_data)
 
-    def usage(self, new_drives: Iterable[Path] = ()) -> Usage:
-        return measured(self.servers, self.rings, new_drives)
+    def usage(self, new_drives: Iterable[Path] = ()) -> DriveUsage:
+        return measure_usage(self.servers, self.rings, new_drives)
 
     def _local_drives(self, node: NodeAddress) -> LocalDrives | None:
         return None if self.server(node) is None else LocalDrives(self.directory, node.name)
 
-    def _remote(self, node: NodeAddress) -> tuple[HolderClient, Member]:
+    def _remote(self, node: NodeAddress) -> tuple[CoordinatorClient, ClusterMember]:
         assert self.client is not None, "all nodes of one directory are on this machine"
         return self.client, self.client.members.named(node.name)

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from objstore.config.factories import used
-from objstore.config.inifile import Entry, read_ini
+from objstore.config.factories import parse_use
+from objstore.config.inifile import IniEntry, read_ini
 from objstore.core.text_files import decoded
 from objstore.runtime.disk.fs import Fs
 
@@ -29,27 +29,27 @@ class SectionFile:
         """Returns the section that uses the named filter, or None if there is none. Raises ConfigError."""
         for section, entries in read_ini(path).sections.items():
             use = entries.get("use")
-            if section.startswith("filter:") and use is not None and used(use.value).name == name:
+            if section.startswith("filter:") and use is not None and parse_use(use.value).name == name:
                 return cls(path, section, fs)
         return None
 
     @property
-    def entries(self) -> Mapping[str, Entry]:
+    def entries(self) -> Mapping[str, IniEntry]:
         return self._ini.entries(self.section)
 
-    def insert(self, line: str, after: Entry | None) -> None:
+    def insert(self, line: str, after: IniEntry | None) -> None:
         """Inserts a line after the entry `after`, or after `use` if `after` is None or is in another file."""
         use = self.entries["use"]
         place = after if after is not None and after.file == use.file else use
         self._edit(place.file, lambda lines: lines.insert(place.line, line))
 
-    def replace(self, entry: Entry, value: str) -> None:
+    def replace(self, entry: IniEntry, value: str) -> None:
         def change(lines: list[str]) -> None:
             lines[entry.line - 1] = f"{entry.key} = {value}"
 
         self._edit(entry.file, change)
 
-    def remove(self, entry: Entry) -> None:
+    def remove(self, entry: IniEntry) -> None:
         self._edit(entry.file, lambda lines: lines.pop(entry.line - 1))
 
     def _edit(self, file: Path, change: Callable[[list[str]], object]) -> None:

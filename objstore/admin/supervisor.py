@@ -7,16 +7,18 @@ from objstore.core.errors import DomainError
 from objstore.runtime.process import control
 
 
-class NotDone(DomainError):
+class SupervisorRequestFailed(DomainError):
     """The supervisor is not running, or it refused the request."""
 
 
 def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
     """Sends a message and returns the supervisor's response. Raises SupervisorRequestFailed."""
     try:
-        reply = control.ask(directory.run, message)
+        reply = control.send_command(directory.run, message)
     except control.NotRunning:
-        raise NotDone(f"{directory.root}: not running; start it with: objstore up {directory.root}") from None
+        raise SupervisorRequestFailed(
+            f"{directory.root}: not running; start it with: objstore up {directory.root}"
+        ) from None
     if not reply.get("ok"):
-        raise NotDone(f"{directory.root}: {reply.get('error')}")
+        raise SupervisorRequestFailed(f"{directory.root}: {reply.get('error')}")
     return reply

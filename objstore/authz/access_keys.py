@@ -11,19 +11,19 @@ from dataclasses import dataclass, field
 from typing import Protocol
 from urllib.parse import unquote
 
-from objstore.authz.policy.document import Policy
+from objstore.authz.policy.document import AccessPolicy
 from objstore.core.errors import DomainError
 from objstore.http.wsgi.environ import Environ
 
 _SIGNATURE_PARAMETERS = frozenset({"X-Amz-Signature", "X-Amz-Algorithm", "AWSAccessKeyId"})
 
 
-class UsersAway(DomainError):
+class UserDirectoryUnavailable(DomainError):
     """The service that holds the users is not responding, so the lookup has no result."""
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
+class CredentialSession:
     """The scope of temporary credentials.
 
     began_s, until_s: The period of validity, in seconds since 1970.
@@ -34,7 +34,7 @@ class Session:
     began_s: int
     until_s: int
     name: str = ""
-    policy: Policy | None = None
+    policy: AccessPolicy | None = None
 
 
 Identify = Callable[[Environ], None]
@@ -60,7 +60,7 @@ class AccessKey:
     user: str
     identify: Identify
     session_key: Callable[[], bytes] | None = None
-    session: Session | None = None
+    session: CredentialSession | None = None
     has_account: Callable[[str], bool] = field(default=lambda _: True, compare=False)
     """Returns whether the auth filter may have users in an account or group, given its name in ACLs."""
 
@@ -79,7 +79,7 @@ class AccessKeys(Protocol):
         """
 
 
-class SeveralAccessKeys:
+class CombinedAccessKeys:
     """The access keys of all auth filters in a pipeline."""
 
     def __init__(self, sources: Sequence[AccessKeys] = ()) -> None:

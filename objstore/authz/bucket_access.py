@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 
-from objstore.authz.policy.document import UNREADABLE, Policy, stored_policy
+from objstore.authz.policy.document import UNREADABLE, AccessPolicy, stored_policy
 from objstore.authz.s3_acl import Grants, stored_grants
 from objstore.core.long_values import joined
 
@@ -50,7 +50,7 @@ class BucketAccess:
     """
 
     acl: Grants | None = None
-    policy: Policy | None = None
+    policy: AccessPolicy | None = None
     blocks: frozenset[str] = frozenset()
     ownership: str = ""
     has_object_acls: bool = False
@@ -88,7 +88,7 @@ def _read(values: tuple[tuple[str, str], ...], bucket: str) -> BucketAccess:
     )
 
 
-def _policy(found: Mapping[str, str], bucket: str) -> Policy | None:
+def _policy(found: Mapping[str, str], bucket: str) -> AccessPolicy | None:
     try:
         text = joined(POLICY, found)
     except ValueError:

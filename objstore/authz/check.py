@@ -8,10 +8,10 @@ as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py)
 from __future__ import annotations
 
 from objstore.authz import evaluation as bucket_rules
-from objstore.authz.access_keys import Session
+from objstore.authz.access_keys import CredentialSession
 from objstore.authz.bucket_access import BucketAccess, bucket_access
 from objstore.authz.operation import S3Request
-from objstore.authz.policy.actions import BY_LISTS
+from objstore.authz.policy.actions import SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container
 from objstore.authz.swift_acl import ContainerAcl, parse
 from objstore.core.errors import InvalidName
@@ -47,7 +47,7 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
     if is_preauthorized and (SOURCE in environ or not bucket_rules.is_by_owners_key(environ)):
         return None
-    session: Session | None = environ.get(SESSION)
+    session: CredentialSession | None = environ.get(SESSION)
     if session is not None and session.policy is not None:
         refused = bucket_rules.denial_by_session(request, session.policy)
         if refused is not None:
@@ -95,7 +95,7 @@ def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAcce
     if access is None:
         s3_request: S3Request | None = environ.get(S3_REQUEST)
         # An S3 request can have an action that Swift ACLs do not cover, such as reading the policy.
-        return None if s3_request is None or s3_request.action in BY_LISTS else _NO_SETTINGS
+        return None if s3_request is None or s3_request.action in SWIFT_ACL_ACTIONS else _NO_SETTINGS
     return access
 
 

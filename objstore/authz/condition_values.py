@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from objstore.authz.access_keys import Session
+from objstore.authz.access_keys import CredentialSession
 from objstore.authz.operation import NULL_VERSION_MARK, S3Request, Values
 from objstore.authz.policy.condition_keys import EXISTING_TAG, applies_to
 from objstore.authz.policy.document import ANONYMOUS
@@ -84,7 +84,7 @@ def _principal_type(values: ConditionValues) -> str:
 
 
 def _token_issue_time(values: ConditionValues) -> str | None:
-    session: Session | None = values.environ.get(SESSION)
+    session: CredentialSession | None = values.environ.get(SESSION)
     return None if session is None else _iso(session.began_s)
 
 

@@ -27,8 +27,14 @@ from objstore.authz.bucket_access import (
 from objstore.authz.condition_values import ConditionValues
 from objstore.authz.identity import IDENTITY, Identity
 from objstore.authz.operation import GrantedBy, Operation, Permission
-from objstore.authz.policy.actions import ABOUT_THE_POLICY, BY_BUCKET_ACL, BY_LISTS, BY_OBJECT_ACL, OWNERS_ALONE
-from objstore.authz.policy.document import Asked, Policy, Statement
+from objstore.authz.policy.actions import (
+    BY_BUCKET_ACL,
+    BY_OBJECT_ACL,
+    OWNER_ONLY_ACTIONS,
+    POLICY_ACTIONS,
+    SWIFT_ACL_ACTIONS,
+)
+from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
 from objstore.authz.reasons import BUCKET_ACL, OBJECT_ACL, POLICY
 from objstore.authz.request_parser import operation_of
 from objstore.authz.request_parser import visible_container as visible_container
@@ -38,7 +44,7 @@ from objstore.core.info import ObjectInfo
 from objstore.core.names import text_of, wsgi_of
 from objstore.core.object_tags import stored_tags
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import ACL, AUTHORIZE, GROUND, INFO, OWNER, REMOTE_USER, Environ, client_path_of
+from objstore.http.wsgi.environ import ACCESS_REASON, ACL, AUTHORIZE, INFO, OWNER, REMOTE_USER, Environ, client_path_of
 from objstore.http.wsgi.hooks import Authorize
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
@@ -70,7 +76,7 @@ def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
     return tuple(name for name in user.split(",") if name and not name.startswith("."))
 
 
-def denial_by_session(request: Request, policy: Policy) -> Response | None:
+def denial_by_session(request: Request, policy: AccessPolicy) -> Response | None:
     """Refuses a request with temporary credentials unless their policy allows it."""
     path = client_path_of(request.environ)
     if path is not None and path.container is not None:
@@ -78,7 +84,11 @@ def denial_by_session(request: Request, policy: Policy) -> Response | None:
     owner = owner_of(path.account or "") if path is not None else ""
     names, action = names_of(request.environ, owner), _OF_ACCOUNTS.get(request.method, "")
     values = ConditionValues(request.environ, names, owner, {}, dict)
-    return None if policy.verdict(Asked(frozenset(names), action, "", partial(values, action))) else _forbidden(request)
+    return (
+        None
+        if policy.verdict(PolicyRequest(frozenset(names), action, "", partial(values, action)))
+        else _forbidden(request)
+    )
 
 
 class _Unavailable(Exception):
@@ -116,7 +126,7 @@ class Evaluation:
         except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def denial_by_session(self, policy: Policy) -> Response | None:
+    def denial_by_session(self, policy: AccessPolicy) -> Response | None:
         """Refuses the request unless the policy allows every permission."""
         try:
             statements = self._decisive(policy)
@@ -131,13 +141,13 @@ class Evaluation:
         environ[OWNER] = False
         statements = self._decisive(self._access.policy)
         denying = _denying(statements)
-        if denying is not None and not ABOUT_THE_POLICY.issuperset(self._actions):
-            environ[GROUND] = (POLICY, (denying.name,))
+        if denying is not None and not POLICY_ACTIONS.issuperset(self._actions):
+            environ[ACCESS_REASON] = (POLICY, (denying.name,))
             return _forbidden(self._request)
-        environ[ACL] = self._effective_list(acl) if BY_LISTS.issuperset(self._actions) else None
+        environ[ACL] = self._effective_list(acl) if SWIFT_ACL_ACTIONS.issuperset(self._actions) else None
         denied = authorize(self._request)
         if denied is None:
-            if environ.get(OWNER) or not self._operation.is_s3 or OWNERS_ALONE.isdisjoint(self._actions):
+            if environ.get(OWNER) or not self._operation.is_s3 or OWNER_ONLY_ACTIONS.isdisjoint(self._actions):
                 return self._access_list_refusal()
             denied = _forbidden(self._request)
         if denying is not None:
@@ -146,7 +156,7 @@ class Evaluation:
 
     # The policy
 
-    def _decisive(self, policy: Policy | None) -> tuple[Statement | None, ...]:
+    def _decisive(self, policy: AccessPolicy | None) -> tuple[PolicyStatement | None, ...]:
         """Returns the deciding statement for each permission of the operation. Raises _Unavailable."""
         resource = self._operation.resource
         return tuple(self._decisive_of(policy, each.action, resource, self._values) for each in self._permissions())
@@ -157,17 +167,19 @@ class Evaluation:
         is_tagged = operation.if_tagged and stored_tags(self._object_headers().get)
         return operation.permissions + operation.if_tagged if is_tagged else operation.permissions
 
-    def _unallowed(self, statements: tuple[Statement | None, ...]) -> list[Permission]:
+    def _unallowed(self, statements: tuple[PolicyStatement | None, ...]) -> list[Permission]:
         """Returns the permissions that need a grant and have no statement in the result of _decisive()."""
         pairs = zip(self._permissions(), statements, strict=True)
         return [each for each, statement in pairs if statement is None and each.granted_by is not GrantedBy.DEFAULT]
 
     def _decisive_of(
-        self, policy: Policy | None, action: str, resource: str, values: ConditionValues
-    ) -> Statement | None:
+        self, policy: AccessPolicy | None, action: str, resource: str, values: ConditionValues
+    ) -> PolicyStatement | None:
         if policy is None:
             return None
-        return policy.decisive(Asked(self._names, action, resource, partial(values, action), self._is_administrator))
+        return policy.decisive(
+            PolicyRequest(self._names, action, resource, partial(values, action), self._is_administrator)
+        )
 
     def _is_administrator(self) -> bool:
         """Returns whether the auth filter regards the caller as an owner of the caller's own account."""
@@ -186,7 +198,7 @@ class Evaluation:
 
     # Grants
 
-    def _is_granted(self, statements: tuple[Statement | None, ...]) -> bool:
+    def _is_granted(self, statements: tuple[PolicyStatement | None, ...]) -> bool:
         """Returns whether the policy or the bucket's ACL grants each permission. None of the statements is a Deny."""
         permissions = self._permissions()
         if any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in permissions):
@@ -195,7 +207,7 @@ class Evaluation:
             statements = (None,) * len(permissions)
         missing = self._unallowed(statements)
         if not missing:
-            self._request.environ[GROUND] = (POLICY, [each.name for each in statements if each is not None])
+            self._request.environ[ACCESS_REASON] = (POLICY, [each.name for each in statements if each is not None])
             return True
         grants = self._access.effective(self._access.acl)
         needed = [
@@ -204,7 +216,7 @@ class Evaluation:
         ]
         if grants is None or not all(each is not None and grants.permits(self._grantees, each) for each in needed):
             return False
-        self._request.environ[GROUND] = (BUCKET_ACL, self._entries(grants, needed))
+        self._request.environ[ACCESS_REASON] = (BUCKET_ACL, self._entries(grants, needed))
         return True
 
     def _entries(self, grants: Grants, needed: Iterable[str | None]) -> list[str]:
@@ -227,7 +239,7 @@ class Evaluation:
         grants = self._access.effective(object_grants(stored.headers))
         if grants is None or not grants.permits(self._grantees, needed):
             return denied
-        self._request.environ[GROUND] = (OBJECT_ACL, self._entries(grants, (needed,)))
+        self._request.environ[ACCESS_REASON] = (OBJECT_ACL, self._entries(grants, (needed,)))
         return None
 
     def _may_list(self) -> bool:
@@ -288,7 +300,7 @@ def _is_public(entry: str) -> bool:
     return entry.startswith(lists.REFERRER) or entry == _ANY_KEYSTONE_USER
 
 
-def _denying(statements: Iterable[Statement | None]) -> Statement | None:
+def _denying(statements: Iterable[PolicyStatement | None]) -> PolicyStatement | None:
     return next((each for each in statements if each is not None and not each.allows), None)
 
 

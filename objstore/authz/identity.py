@@ -81,14 +81,14 @@ _KEYS = frozenset(map(environ_key, IDENTITY_HEADERS))
 _STATUS, _SERVICE_STATUS = environ_key("x-identity-status"), environ_key("x-service-identity-status")
 
 
-def forget(environ: Environ) -> None:
+def strip_identity_headers(environ: Environ) -> None:
     """Removes the identity headers that a client has sent."""
     if not _KEYS.isdisjoint(environ):
         for key in _KEYS & environ.keys():
             del environ[key]
 
 
-def tell(environ: Environ, identity: Identity | None, *, is_service: bool = False) -> None:
+def set_identity(environ: Environ, identity: Identity | None, *, is_service: bool = False) -> None:
     """Puts an identity into the environ. None records that the request's token is invalid or has expired."""
     if identity is None:
         environ[_SERVICE_STATUS if is_service else _STATUS] = "Invalid"

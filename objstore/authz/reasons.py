@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-Ground = tuple[str, Collection[str]]
+AccessReason = tuple[str, Collection[str]]
 
-ACCOUNT_OWNER: Ground = ("account_owner", ())
-ALL_ACCOUNTS: Ground = ("all_accounts", ())
-READS_ALL_ACCOUNTS: Ground = ("reads_all_accounts", ())
-READS_PROJECT: Ground = ("reads_project", ())
-NO_RULE: Ground = ("no_rule", ())
-NO_LOGIN: Ground = ("no_login", ())
+ACCOUNT_OWNER: AccessReason = ("account_owner", ())
+ALL_ACCOUNTS: AccessReason = ("all_accounts", ())
+READS_ALL_ACCOUNTS: AccessReason = ("reads_all_accounts", ())
+READS_PROJECT: AccessReason = ("reads_project", ())
+NO_RULE: AccessReason = ("no_rule", ())
+NO_LOGIN: AccessReason = ("no_login", ())
 ACCOUNT_ADMIN, ACCOUNT_READ_WRITE, ACCOUNT_READ_ONLY = "account_admin", "account_read_write", "account_read_only"
 CONTAINER_LIST = "container_list"
 POLICY = "policy"
@@ -40,7 +40,7 @@ _TEXTS = {
 }
 
 
-def explained(ground: Ground) -> str:
+def explained(ground: AccessReason) -> str:
     """Returns a description of the reason for people."""
     kind, names = ground
     return _TEXTS[kind].format(", ".join(sorted(names)))

@@ -138,7 +138,7 @@ class Grants:
 _PUBLIC = frozenset({ALL_USERS, AUTHENTICATED_USERS})
 
 
-def lists_say_more(read: str | None) -> bool:
+def has_swift_only_readers(read: str | None) -> bool:
     """Returns whether X-Container-Read grants access that Grants.of_lists() cannot express.
 
     That is access for specific referrers, or public access to the objects but not to the listing.

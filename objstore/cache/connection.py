@@ -11,7 +11,7 @@ import time
 from collections.abc import Sequence
 
 from objstore.runtime import green
-from objstore.runtime.net.resolver import SocketAddress, addresses_of, in_turn
+from objstore.runtime.net.resolver import SocketAddress, addresses_of, with_deadlines
 
 DEFAULT_PORT = 11211
 _RECEIVE_BYTES = 65536
@@ -22,7 +22,7 @@ class CacheError(Exception):
     """A command failed: the server is unreachable or too slow, closed the connection, or sent an invalid response."""
 
 
-class Connection:
+class MemcachedConnection:
     def __init__(self, server: str, connect_timeout_s: float, timeout_s: float, tls: ssl.SSLContext | None) -> None:
         """Connects. Raises CacheError."""
         self._timeout_s = timeout_s
@@ -38,7 +38,7 @@ class Connection:
         self, addresses: Sequence[SocketAddress], deadline: float, host: str, tls: ssl.SSLContext | None
     ) -> None:
         """Connects to the first address that accepts. Raises the last one's OSError, green.TimedOut or CacheError."""
-        for address, turn_ends in in_turn(addresses, deadline):
+        for address, turn_ends in with_deadlines(addresses, deadline):
             try:
                 self._socket = _connected(address, turn_ends)
                 if tls is not None:

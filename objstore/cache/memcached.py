@@ -17,8 +17,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from objstore.cache.connection import CacheError, Connection, address_of
-from objstore.cache.placement import Circle, wire_key
+from objstore.cache.connection import CacheError, MemcachedConnection, address_of
+from objstore.cache.placement import ServerCircle, wire_key
 from objstore.runtime import green
 
 T = TypeVar("T")
@@ -61,7 +61,7 @@ class MemcachedCache:
         for server in servers:
             address_of(server)
         self._limits = limits or MemcachedLimits()
-        self._circle = Circle(servers)
+        self._circle = ServerCircle(servers)
         self._servers = {server: _Server(server, self._limits, tls, now) for server in servers}
         self._logger = logger or logging.getLogger("objstore.cache")
         self._now = now
@@ -93,7 +93,7 @@ class MemcachedCache:
         # memcached interprets a longer time as a Unix timestamp.
         return seconds if seconds <= _ABSOLUTE_FROM_S else int(self._now()) + seconds
 
-    def _run(self, hashed: str, command: Callable[[Connection], T]) -> T | None:
+    def _run(self, hashed: str, command: Callable[[MemcachedConnection], T]) -> T | None:
         """Runs a command on the first working server for the key. Returns None if all attempts fail."""
         tries = self._limits.tries
         for name in self._circle.holders(hashed):
@@ -125,7 +125,7 @@ class _Server:
         self._limits = limits
         self._tls = tls
         self._now = now
-        self._idle: list[Connection] = []
+        self._idle: list[MemcachedConnection] = []
         self._slots = green.Semaphore(limits.connections_max)
         self._errors: deque[float] = deque(maxlen=limits.error_limit)
         self._suppressed_until = 0.0
@@ -143,10 +143,10 @@ class _Server:
             return True
         return False
 
-    def run(self, command: Callable[[Connection], T]) -> T:
+    def run(self, command: Callable[[MemcachedConnection], T]) -> T:
         if not self._slots.acquire(timeout=self._limits.pool_timeout_s):
             raise CacheError("no connection became free")
-        connection: Connection | None = None
+        connection: MemcachedConnection | None = None
         try:
             connection = self._take()
             value = command(connection)
@@ -162,16 +162,16 @@ class _Server:
         while self._idle:
             self._idle.pop().close()
 
-    def _take(self) -> Connection:
+    def _take(self) -> MemcachedConnection:
         while self._idle:
             connection = self._idle.pop()
             if connection.is_idle:
                 return connection
             connection.close()
-        return Connection(self._name, self._limits.connect_timeout_s, self._limits.io_timeout_s, self._tls)
+        return MemcachedConnection(self._name, self._limits.connect_timeout_s, self._limits.io_timeout_s, self._tls)
 
 
-def _fetch(connection: Connection, hashed: bytes) -> Any:
+def _fetch(connection: MemcachedConnection, hashed: bytes) -> Any:
     line = connection.exchange(b"get %s\r\n" % hashed)
     value = None
     while line != b"END":
@@ -198,7 +198,7 @@ def _decoded(flags: bytes, data: bytes) -> Any:
     return None
 
 
-def _store(connection: Connection, verb: bytes, hashed: str, flags: bytes, ttl: int, data: bytes) -> bool:
+def _store(connection: MemcachedConnection, verb: bytes, hashed: str, flags: bytes, ttl: int, data: bytes) -> bool:
     head = b"%s %s %s %d %d\r\n" % (verb, hashed.encode(), flags, ttl, len(data))
     response = connection.exchange(head + data + b"\r\n")
     if response == b"STORED":
@@ -208,7 +208,7 @@ def _store(connection: Connection, verb: bytes, hashed: str, flags: bytes, ttl: 
     raise CacheError(f"invalid response to {verb.decode()}: {response[:80]!r}")
 
 
-def _count(connection: Connection, hashed: str, delta: int, ttl: int) -> int | None:
+def _count(connection: MemcachedConnection, hashed: str, delta: int, ttl: int) -> int | None:
     command = b"%s %s %d\r\n" % (b"incr" if delta >= 0 else b"decr", hashed.encode(), abs(delta))
     response = connection.exchange(command)
     if response == b"NOT_FOUND":

@@ -18,7 +18,7 @@ def wire_key(key: str) -> str:
     return _md5(key)
 
 
-class Circle:
+class ServerCircle:
     def __init__(self, servers: Sequence[str]) -> None:
         """Takes the server strings as configured. All proxies that share the cache must spell them identically."""
         assert servers

@@ -19,7 +19,7 @@ from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.node import agent
 from objstore.runtime.process import current
-from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import Program
 from objstore.runtime.telemetry import logs
 
@@ -74,7 +74,7 @@ def _serve(directory: ClusterDirectory) -> int:
         # The daemons' systemd units may write to these directories but cannot create them.
         for node in directory.node_names():
             directory.cache(node).mkdir(parents=True, exist_ok=True)
-        return Supervisor(plan, Options(str(directory.root)), say=lambda text: None).run()
+        return Supervisor(plan, SupervisorOptions(str(directory.root)), say=lambda text: None).run()
     except OSError as error:
         raise CommandError(f"{error.filename}: cannot be created ({error.strerror})") from None
     except CannotStart as error:

@@ -27,15 +27,15 @@ from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.local.servers import read_server
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
-from objstore.daemon.pass_ import FAILURES, PassReport, Scope
+from objstore.daemon.pass_ import FAILURES, PassReport, PassScope
 from objstore.daemon.worker_share import WorkerShare
 from objstore.node.daemons import DaemonPlan, plans, role_of, runner, serve, shares
 from objstore.node.serve import open_log, priority_of
 from objstore.runtime import green
 from objstore.runtime.process import current
 from objstore.runtime.process.children import results_of
-from objstore.runtime.process.priority import take
-from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.priority import set_priority
+from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.table import ONCE
 from objstore.runtime.process.worker import Program
 
@@ -64,7 +64,7 @@ def run_daemon(
     """Runs the command objstore-<name> and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
     arguments = _parser(name).parse_args(list(sys.argv[1:] if argv is None else argv))
-    scope = Scope(arguments.devices, arguments.partitions, arguments.policies)
+    scope = PassScope(arguments.devices, arguments.partitions, arguments.policies)
     read = partial(_read, name, arguments.conf.resolve(), arguments.verbose)
 
     def run() -> int:
@@ -108,11 +108,11 @@ def _numbers(text: str) -> frozenset[int]:
         raise argparse.ArgumentTypeError(f"{text!r}: expected whole numbers separated by commas") from None
 
 
-def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Terminal) -> int:
+def _once(name: str, read: Callable[[], DaemonPlan], scope: PassScope, terminal: Terminal) -> int:
     plan = read()
     current.set_title(name, "-", f"{plan.server.ini.path}{ONCE}")
     open_log(plan.server, None)
-    for problem in take(priority_of(plan.settings)):
+    for problem in set_priority(priority_of(plan.settings)):
         _log.warning("%s", problem)
     workers = shares(plan, scope)
     if len(workers) == 1:
@@ -123,16 +123,16 @@ def _once(name: str, read: Callable[[], DaemonPlan], scope: Scope, terminal: Ter
     terminal.say(f"{name}: {report.job_count} jobs in {report.elapsed_s:.1f} s {summary}".rstrip())
     if not report.is_complete:
         failures = report.counts.get(FAILURES, 0)
-        terminal.complain(f"{name}: the pass was incomplete ({failures} failures; see the log)")
+        terminal.report_problem(f"{name}: the pass was incomplete ({failures} failures; see the log)")
     return OK if report.is_complete else FAILED
 
 
-def _pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> PassReport:
+def _pass(plan: DaemonPlan, scope: PassScope, share: WorkerShare | None) -> PassReport:
     green.patch_sockets()
     return runner(plan, share).run_once(scope)
 
 
-def _reported_pass(plan: DaemonPlan, scope: Scope, share: WorkerShare | None) -> dict[str, Any]:
+def _reported_pass(plan: DaemonPlan, scope: PassScope, share: WorkerShare | None) -> dict[str, Any]:
     """Runs one worker's share of a pass and returns the report for the parent process as JSON values."""
     try:
         return asdict(_pass(plan, scope, share))
@@ -159,7 +159,7 @@ def _merge_reports(results: Sequence[dict[str, Any] | None]) -> PassReport:
     )
 
 
-def _supervise(name: str, read: Callable[[], DaemonPlan], scope: Scope) -> int:
+def _supervise(name: str, read: Callable[[], DaemonPlan], scope: PassScope) -> int:
     first = read()
     title = str(first.server.ini.path)
     current.set_title(name, "-", title)
@@ -176,7 +176,7 @@ def _supervise(name: str, read: Callable[[], DaemonPlan], scope: Scope) -> int:
 
     user = first.server.settings.user if os.geteuid() == 0 else ""
     open_log(first.server, None)
-    return Supervisor(programs, Options(title, _GRACE_S, _GRACE_S, user=user), say=lambda text: None).run()
+    return Supervisor(programs, SupervisorOptions(title, _GRACE_S, _GRACE_S, user=user), say=lambda text: None).run()
 
 
 def _read(name: str, path: Path, is_verbose: bool) -> DaemonPlan:

@@ -20,8 +20,8 @@ from objstore.admin.users.user_file import UserFile
 from objstore.cli.endpoint import endpoint
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.connections import Trust
-from objstore.client.login import Given, KeystoneV3, Login, PasswordV1
+from objstore.client.connections import TlsTrust
+from objstore.client.login import ExistingToken, KeystoneV3, Login, PasswordV1
 from objstore.client.session import Session
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import read_server
@@ -58,7 +58,7 @@ def account_of(arguments: argparse.Namespace, terminal: Terminal) -> Account:
     """Returns the selected account. The caller must close its session. Raises CommandError or ConfigError."""
     environ = environment(terminal)
     login, ca_file = _login(arguments, environ)
-    trust = Trust(arguments.cacert or environ.get("OS_CACERT", "") or ca_file, arguments.insecure)
+    trust = TlsTrust(arguments.cacert or environ.get("OS_CACERT", "") or ca_file, arguments.insecure)
     return Account(Session(login, trust, account=arguments.account or ""))
 
 
@@ -80,16 +80,16 @@ def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[L
             missing = "--user (or ST_USER)" if not user else "--key (or ST_KEY)"
             raise CommandError(f"{auth}: {missing} is missing", code=USAGE)
         return PasswordV1(auth, user, key), ""
-    login = of_openstack(environ)
+    login = openstack_login(environ)
     if login is None:
         raise CommandError(*_NO_CLUSTER, code=USAGE)
     return login, ""
 
 
-def of_openstack(environ: Mapping[str, str]) -> Login | None:
+def openstack_login(environ: Mapping[str, str]) -> Login | None:
     """Returns the login that the OS_* variables describe, or None. Raises CommandError if they are incomplete."""
     if environ.get("OS_STORAGE_URL") and environ.get("OS_AUTH_TOKEN"):
-        return Given(environ["OS_STORAGE_URL"], environ["OS_AUTH_TOKEN"])
+        return ExistingToken(environ["OS_STORAGE_URL"], environ["OS_AUTH_TOKEN"])
     return _keystone(environ) if environ.get("OS_AUTH_URL") else None
 
 

@@ -13,10 +13,10 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TextIO
 
-from objstore.cli.parsing import parsed
+from objstore.cli.parsing import parse_arguments
 from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
 from objstore.config.errors import EX_CONFIG, ConfigError
-from objstore.core.text_files import NotThisText
+from objstore.core.text_files import TextEncodingError
 
 COMMANDS = {
     "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
@@ -73,7 +73,7 @@ def main(
         add_help=argv[0] not in _OWN_HELP,
     )
     command.add_arguments(parser)
-    arguments = parsed(parser, argv[1:])
+    arguments = parse_arguments(parser, argv[1:])
     return run_command(lambda: int(command.run(arguments, terminal)), terminal)
 
 
@@ -83,14 +83,14 @@ def run_command(run: Callable[[], int], terminal: Terminal) -> int:
         return run()
     except CommandError as error:
         for line in error.lines:
-            terminal.complain(line)
+            terminal.report_problem(line)
         return error.code
-    except NotThisText as error:
-        terminal.complain(str(error))
+    except TextEncodingError as error:
+        terminal.report_problem(str(error))
         return USAGE
     except ConfigError as error:
         for problem in error.problems:
-            terminal.complain(str(problem))
+            terminal.report_problem(str(problem))
         return EX_CONFIG
     except KeyboardInterrupt:
         return INTERRUPTED

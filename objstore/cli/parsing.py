@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Sequence
 
 
-def parsed(parser: argparse.ArgumentParser, argv: Sequence[str]) -> argparse.Namespace:
+def parse_arguments(parser: argparse.ArgumentParser, argv: Sequence[str]) -> argparse.Namespace:
     """Parses the arguments, and exits with code 2 on a usage error.
 
     parser.parse_args() gives an optional or repeated positional argument only the words before the next option, so it

@@ -21,10 +21,10 @@ from objstore.cluster.local.servers import ServerFile, read_server
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.server import ROLE_PORTS
-from objstore.node.assembly import completed
+from objstore.node.assembly import complete_pipeline
 from objstore.node.serve import open_log, programs, tls_context
 from objstore.runtime.process import current
-from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import Program
 
 _EPILOG = """\
@@ -76,7 +76,7 @@ def _supervise(role: str, path: Path) -> int:
             raise CannotStart([str(problem) for problem in error.problems]) from None
 
     grace_s = first.settings.graceful_timeout
-    options = Options(str(path), grace_s, grace_s, user=first.settings.user if os.geteuid() == 0 else "")
+    options = SupervisorOptions(str(path), grace_s, grace_s, user=first.settings.user if os.geteuid() == 0 else "")
     open_log(first, None)
     return Supervisor(plan, options, say=lambda text: None).run()
 
@@ -89,7 +89,7 @@ def _checked(path: Path, role: str) -> ServerFile:
     server = read_server(path, role, "-")
     cluster = load_cluster(server.swift_dir)
     if role == "proxy-server":
-        completed(server.ini)
+        complete_pipeline(server.ini)
         lines = list(ring_problems(cluster, []))
         if lines:
             raise CannotStart(lines)

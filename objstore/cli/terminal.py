@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TextIO
 
 from objstore.config.errors import EX_CONFIG
-from objstore.core.text_files import NotThisText, decoded
+from objstore.core.text_files import TextEncodingError, decoded
 
 OK = 0
 FAILED = 1
@@ -23,9 +23,9 @@ __all__ = [
     "USAGE",
     "CommandError",
     "Terminal",
-    "says_yes",
+    "read_confirmation",
     "stop_writing",
-    "typed",
+    "decode_input",
 ]
 
 
@@ -44,10 +44,10 @@ def stop_writing() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def typed(read: Callable[[], str]) -> str:
+def decode_input(read: Callable[[], str]) -> str:
     """Returns the text that read() gets from standard input, which may come from a file or another system's shell.
 
-    Raises NotThisText, which ends the command with its message.
+    Raises TextEncodingError, which ends the command with its message.
     """
     try:
         data = read().encode("utf-8", "surrogateescape")
@@ -55,13 +55,14 @@ def typed(read: Callable[[], str]) -> str:
         data = error.object
     try:
         return decoded(data)
-    except NotThisText as error:
-        raise NotThisText(f"standard input, line {error.line}: {error}", error.line) from None
+    except TextEncodingError as error:
+        raise TextEncodingError(f"standard input, line {error.line}: {error}", error.line) from None
 
 
-def says_yes(stdin: TextIO) -> bool:
-    """Reads a line and returns whether it is yes. Anything else, including end of input, is no. Raises NotThisText."""
-    return typed(stdin.readline).strip().lower() in ("y", "yes")
+def read_confirmation(stdin: TextIO) -> bool:
+    """Reads a line and returns whether it is yes. Anything else, including end of input, is no. Raises
+    TextEncodingError."""
+    return decode_input(stdin.readline).strip().lower() in ("y", "yes")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,11 +84,11 @@ class Terminal:
         except OSError:
             return
 
-    def complain(self, text: str) -> None:
+    def report_problem(self, text: str) -> None:
         print(f"objstore: {text}", file=self.stderr, flush=True)
 
     @property
-    def can_ask(self) -> bool:
+    def is_interactive(self) -> bool:
         """Whether a user is at a terminal and can respond to a prompt."""
         stdin = self.stdin or sys.stdin
         return stdin is not None and stdin.isatty() and self.stdout.isatty()
@@ -96,7 +97,7 @@ class Terminal:
         """Prompts for confirmation. Any input other than yes, including end of input, means no."""
         self.stdout.write(f"{question} (y/N) ")
         self.stdout.flush()
-        return says_yes(self.stdin or sys.stdin)
+        return read_confirmation(self.stdin or sys.stdin)
 
     @property
     def shows_secrets(self) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, TextIO
 
 from objstore.cli.main import run_command
-from objstore.cli.parsing import parsed
+from objstore.cli.parsing import parse_arguments
 from objstore.cli.terminal import Terminal
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 
@@ -50,7 +50,7 @@ def tool_main(
         environ: Mapping[str, str] | None = None,
     ) -> int:
         terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
-        arguments = parsed(make_parser(), sys.argv[1:] if argv is None else argv)
+        arguments = parse_arguments(make_parser(), sys.argv[1:] if argv is None else argv)
         return run_command(lambda: run(arguments, terminal), terminal)
 
     return main

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
-from objstore.client.errors import ClientError, Refused
-from objstore.client.exchange import Body, Bytes
-from objstore.client.login import Answer
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.exchange import BytesBody, ReplayableBody
+from objstore.client.login import ApiResponse
 from objstore.client.session import Headers, Session
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus, is_success
@@ -25,7 +25,7 @@ _BULK_LINES = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class ListingEntry:
     """One entry of a listing.
 
     size_bytes: The size of an object, or the total size of a container.
@@ -69,21 +69,21 @@ class Account:
         response = self.session.request("HEAD", path, query=query, also=(HTTPStatus.NOT_FOUND,))
         return response.headers if response.status != HTTPStatus.NOT_FOUND else None
 
-    def get(self, path: str, query: Mapping[str, str] | None = None, headers: Headers | None = None) -> Answer:
+    def get(self, path: str, query: Mapping[str, str] | None = None, headers: Headers | None = None) -> ApiResponse:
         """Sends a GET for a short body, which is loaded into memory."""
         return self.session.request("GET", path, query=query, headers=headers)
 
     def put(
         self,
         path: str,
-        body: Body | bytes = b"",
+        body: ReplayableBody | bytes = b"",
         headers: Headers | None = None,
         query: Mapping[str, str] | None = None,
-    ) -> Answer:
-        sent = Bytes(body) if isinstance(body, bytes) else body
+    ) -> ApiResponse:
+        sent = BytesBody(body) if isinstance(body, bytes) else body
         return self.session.request("PUT", path, headers=headers, body=sent, query=query)
 
-    def post(self, path: str, headers: Headers) -> Answer:
+    def post(self, path: str, headers: Headers) -> ApiResponse:
         """Sets metadata."""
         return self.session.request("POST", path, headers=headers)
 
@@ -105,7 +105,7 @@ class Account:
 
     def replace_tags(self, container: str, name: str, tags: Mapping[str, str]) -> Mapping[str, str]:
         """Replaces all tags, and returns the new set."""
-        headers, body = {"Content-Type": "application/json"}, Bytes(json.dumps(tags).encode())
+        headers, body = {"Content-Type": "application/json"}, BytesBody(json.dumps(tags).encode())
         return _tags(self.session.request("POST", f"/{container}", query={"tags-of": name}, headers=headers, body=body))
 
     def access(self, container: str, name: str, user: str) -> Mapping[str, Any]:
@@ -137,7 +137,7 @@ class Account:
         lines = "".join(f"{quote(path.encode('utf-8', 'surrogateescape'))}\n" for path in paths)
         headers = {"Content-Type": "text/plain", **_REPORT}
         response = self.session.request(
-            "POST", query={"bulk-delete": ""}, headers=headers, body=Bytes(lines.encode("ascii"))
+            "POST", query={"bulk-delete": ""}, headers=headers, body=BytesBody(lines.encode("ascii"))
         )
         return _bulk_result("bulk delete", response)
 
@@ -151,7 +151,7 @@ class Account:
 
     def objects(
         self, container: str, prefix: str = "", delimiter: str = "", *, limit: int = 0, is_unseen_empty: bool = False
-    ) -> Iterator[Row]:
+    ) -> Iterator[ListingEntry]:
         """Yields the objects of a container, and fetches the pages on demand.
 
         limit: If not 0, only one page of this size is fetched.
@@ -159,10 +159,12 @@ class Account:
         """
         yield from self._listing(f"/{container}", prefix, delimiter, limit, is_unseen_empty)
 
-    def containers(self, prefix: str = "", delimiter: str = "") -> Iterator[Row]:
+    def containers(self, prefix: str = "", delimiter: str = "") -> Iterator[ListingEntry]:
         yield from self._listing("", prefix, delimiter, 0, False)
 
-    def _listing(self, path: str, prefix: str, delimiter: str, limit: int, is_unseen_empty: bool) -> Iterator[Row]:
+    def _listing(
+        self, path: str, prefix: str, delimiter: str, limit: int, is_unseen_empty: bool
+    ) -> Iterator[ListingEntry]:
         marker = ""
         while True:
             query = {"format": "json", "limit": str(limit or _PAGE_ROWS), "prefix": prefix, "marker": marker}
@@ -185,7 +187,7 @@ class Account:
     def info(self) -> Mapping[str, Any]:
         """The content of /info, or an empty mapping if the cluster does not provide it."""
         if self._info is None:
-            response = self.session.get_beside("/info")
+            response = self.session.get_from_root("/info")
             try:
                 found = json.loads(response.body) if is_success(response.status) else {}
             except (ValueError, RecursionError):
@@ -207,7 +209,7 @@ class Account:
         return min(_BULK_LINES, self.limit("bulk_delete", "max_deletes_per_request", _BULK_LINES))
 
 
-def _bulk_result(what: str, response: Answer) -> BulkResult:
+def _bulk_result(what: str, response: ApiResponse) -> BulkResult:
     """Parses the report of a bulk request. Raises ClientError."""
     try:
         report = json.loads(response.body)
@@ -221,12 +223,12 @@ def _bulk_result(what: str, response: Answer) -> BulkResult:
     return result
 
 
-def _tags(response: Answer) -> Mapping[str, str]:
+def _tags(response: ApiResponse) -> Mapping[str, str]:
     found = _object(response, "this cluster offers tags only through the S3 API")
     return {str(key): str(value) for key, value in found.items()}
 
 
-def _object(response: Answer, otherwise: str) -> Mapping[str, Any]:
+def _object(response: ApiResponse, otherwise: str) -> Mapping[str, Any]:
     """Returns the JSON object in a response. Raises ClientError if the cluster returned a listing instead."""
     try:
         found = json.loads(response.body)
@@ -245,21 +247,21 @@ def _copy_report(what: str, body: bytes) -> Mapping[str, str]:
     except (ValueError, KeyError, AttributeError, IndexError, RecursionError):
         raise ClientError(f"{what}: the report of the copy cannot be parsed") from None
     if not is_success(status):
-        raise Refused(f"{what}: status {report['response status']}", status)
+        raise RequestRefused(f"{what}: status {report['response status']}", status)
     return report
 
 
-def _rows(body: bytes) -> list[Row]:
+def _rows(body: bytes) -> list[ListingEntry]:
     try:
         return [_row(item) for item in json.loads(body)]
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
         raise ClientError("the listing cannot be parsed") from None
 
 
-def _row(item: Any) -> Row:
+def _row(item: Any) -> ListingEntry:
     if "subdir" in item:
-        return Row(str(item["subdir"]), is_directory=True)
-    return Row(
+        return ListingEntry(str(item["subdir"]), is_directory=True)
+    return ListingEntry(
         str(item["name"]),
         int(item.get("bytes", 0)),
         str(item.get("hash", "")),

@@ -22,7 +22,7 @@ setattr(http.client, "_MAXHEADERS", 1000)  # noqa: B010 - the type checker does 
 
 
 @dataclass(frozen=True, slots=True)
-class Trust:
+class TlsTrust:
     """The TLS trust settings.
 
     ca_file: The certificates to trust instead of those of the system.
@@ -43,7 +43,7 @@ class Trust:
 class Connections:
     """A thread-safe connection pool. After abort(), nothing more is sent and every waiting thread gets an error."""
 
-    def __init__(self, trust: Trust, timeout_s: float = TIMEOUT_S) -> None:
+    def __init__(self, trust: TlsTrust, timeout_s: float = TIMEOUT_S) -> None:
         self._trust = trust
         self._timeout_s = timeout_s
         self._lock = threading.Lock()

@@ -7,7 +7,7 @@ class ClientError(Exception):
     """A failed operation. The message states what was requested and what happened."""
 
 
-class Refused(ClientError):
+class RequestRefused(ClientError):
     """The cluster responded with an error status."""
 
     def __init__(self, text: str, status: int) -> None:

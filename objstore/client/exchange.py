@@ -11,13 +11,13 @@ from urllib.parse import urlsplit
 
 from objstore.client.connections import Connections
 from objstore.client.errors import ClientError
-from objstore.client.login import Question
+from objstore.client.login import ApiRequest
 
 AGENT = "objstore-client"
 _REASON_CHARACTERS = 200
 
 
-class Body(Protocol):
+class ReplayableBody(Protocol):
     """A request body that can be read again from the start."""
 
     @property
@@ -27,7 +27,7 @@ class Body(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Bytes:
+class BytesBody:
     """A ReplayableBody that is held in memory."""
 
     data: bytes = b""
@@ -40,7 +40,7 @@ class Bytes:
         return (self.data,) if self.data else ()
 
 
-class Reading:
+class StreamingResponse:
     """A response whose body is either loaded into `body` or read in chunks.
 
     size: The length of the body, or None if the response does not state it.
@@ -85,7 +85,7 @@ class Reading:
             self._connections.drop(self._connection)
 
 
-def exchange(connections: Connections, question: Question, body: Body | None = None) -> Reading:
+def exchange(connections: Connections, question: ApiRequest, body: ReplayableBody | None = None) -> StreamingResponse:
     """Sends a request and returns the response once its head has arrived.
 
     Raises OSError, HTTPException or ClientError.
@@ -100,7 +100,7 @@ def exchange(connections: Connections, question: Question, body: Body | None = N
             if body is None or connection.sock is None:
                 raise
             is_cut = True
-        return Reading(connection, connections, is_last=is_cut)
+        return StreamingResponse(connection, connections, is_last=is_cut)
     except BaseException as error:
         connections.drop(connection)
         if isinstance(error, ValueError) and not isinstance(error, OSError):
@@ -111,7 +111,7 @@ def exchange(connections: Connections, question: Question, body: Body | None = N
         raise
 
 
-def _send(connection: http.client.HTTPConnection, request: Question, body: Body | None) -> None:
+def _send(connection: http.client.HTTPConnection, request: ApiRequest, body: ReplayableBody | None) -> None:
     parts = urlsplit(request.url)
     connection.putrequest(
         request.method, (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), skip_accept_encoding=True
@@ -146,7 +146,7 @@ class _Text(HTMLParser):
         self.found.append(data)
 
 
-def reason(reading: Reading) -> str:
+def reason(reading: StreamingResponse) -> str:
     """Returns the explanation in the body of an error response as one line, or '' if there is none.
 
     Text that an HTML page repeats, such as its title and heading, appears once.

@@ -14,7 +14,7 @@ _SEGMENTS = "_segments"
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class RemoteLocation:
     """An account, container or object. An empty `container` means the account, and an empty `name` the container."""
 
     container: str = ""
@@ -40,8 +40,8 @@ class Place:
         """The prefix of the names of all objects below this location."""
         return self.name if self.is_directory else f"{self.name}/"  # A container's prefix is ''.
 
-    def child(self, relative: str) -> Place:
-        return Place(self.container, self.below + relative)
+    def child(self, relative: str) -> RemoteLocation:
+        return RemoteLocation(self.container, self.below + relative)
 
     @property
     def segments_container(self) -> str:
@@ -57,7 +57,7 @@ def is_remote(text: str) -> bool:
     return text.startswith(SCHEME)
 
 
-def parse(text: str) -> Place:
+def parse(text: str) -> RemoteLocation:
     """Parses a location, with or without `objstore:`. Raises ValueError."""
     path = text.removeprefix(SCHEME)
     container, slash, name = path.partition("/")
@@ -67,4 +67,4 @@ def parse(text: str) -> Place:
         raise ValueError(f"{text}: the container's name is longer than {_NAME_CHARACTERS} characters")
     if any(0xD800 <= ord(character) <= 0xDFFF for character in path) or "\0" in path:
         raise ValueError(f"{text!r}: names must be valid UTF-8 and must not contain NUL")
-    return Place(container, name)
+    return RemoteLocation(container, name)

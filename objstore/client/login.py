@@ -19,7 +19,7 @@ from objstore.http.status import is_success
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ApiResponse:
     """A complete response.
 
     headers: The header values as text, by lower-case name.
@@ -33,7 +33,7 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class ApiRequest:
     method: str
     url: str
     headers: Mapping[str, str] = field(default_factory=dict)
@@ -41,7 +41,7 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Storage:
+class StorageEndpoint:
     """The URL of an account, without a trailing slash, and the token for it."""
 
     url: str
@@ -50,11 +50,11 @@ class Storage:
 
 class Login(Protocol):
     @property
-    def question(self) -> Question | None:
+    def question(self) -> ApiRequest | None:
         """The login request, or None if no request is needed."""
         ...
 
-    def storage(self, answer: Answer) -> Storage:
+    def storage(self, answer: ApiResponse) -> StorageEndpoint:
         """Returns the endpoint from the response to the login request. Raises ClientError."""
         ...
 
@@ -66,14 +66,14 @@ class PasswordV1:
     key: str = field(repr=False)
 
     @property
-    def question(self) -> Question:
-        return Question("GET", self.url, {"X-Auth-User": self.user, "X-Auth-Key": self.key})
+    def question(self) -> ApiRequest:
+        return ApiRequest("GET", self.url, {"X-Auth-User": self.user, "X-Auth-Key": self.key})
 
-    def storage(self, answer: Answer) -> Storage:
+    def storage(self, answer: ApiResponse) -> StorageEndpoint:
         url, token = answer.headers.get("x-storage-url", ""), answer.headers.get("x-auth-token", "")
         if not is_success(answer.status) or not url or not token:
             raise _login_failed(self.url, self.user, answer.status)
-        return Storage(url.rstrip("/"), token)
+        return StorageEndpoint(url.rstrip("/"), token)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,15 +92,15 @@ class KeystoneV3:
     region: str = ""
 
     @property
-    def question(self) -> Question:
+    def question(self) -> ApiRequest:
         user = {"name": self.user, "domain": dict(self.user_domain), "password": self.password}
         identity = {"methods": ["password"], "password": {"user": user}}
         body = {"auth": {"identity": identity, "scope": {"project": dict(self.project)}}}
         url = self.url.rstrip("/")
         url = url if url.endswith("/v3") else f"{url}/v3"
-        return Question("POST", f"{url}/auth/tokens", {"Content-Type": "application/json"}, json.dumps(body).encode())
+        return ApiRequest("POST", f"{url}/auth/tokens", {"Content-Type": "application/json"}, json.dumps(body).encode())
 
-    def storage(self, answer: Answer) -> Storage:
+    def storage(self, answer: ApiResponse) -> StorageEndpoint:
         token = answer.headers.get("x-subject-token", "")
         if not is_success(answer.status) or not token:
             raise _login_failed(self.url, self.user, answer.status)
@@ -111,7 +111,7 @@ class KeystoneV3:
         if not url:
             where = f" in region {self.region}" if self.region else ""
             raise ClientError(f"{self.url}: the service catalog has no public object-store endpoint{where}")
-        return Storage(url.rstrip("/"), token)
+        return StorageEndpoint(url.rstrip("/"), token)
 
     def _endpoint(self, catalog: Any) -> str:
         for service in catalog:
@@ -123,7 +123,7 @@ class KeystoneV3:
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
+class ExistingToken:
     url: str
     token: str = field(repr=False)
 
@@ -131,8 +131,8 @@ class Given:
     def question(self) -> None:
         return None
 
-    def storage(self, answer: Answer) -> Storage:
-        return Storage(self.url.rstrip("/"), self.token)
+    def storage(self, answer: ApiResponse) -> StorageEndpoint:
+        return StorageEndpoint(self.url.rstrip("/"), self.token)
 
 
 def _login_failed(url: str, user: str, status: int) -> ClientError:

@@ -13,10 +13,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from urllib.parse import urlencode, urlsplit
 
-from objstore.client.connections import Connections, Trust
-from objstore.client.errors import ClientError, Refused, Stopped
-from objstore.client.exchange import Body, Bytes, Reading, exchange, reason
-from objstore.client.login import Answer, Given, Login, Question, Storage
+from objstore.client.connections import Connections, TlsTrust
+from objstore.client.errors import ClientError, RequestRefused, Stopped
+from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse, exchange, reason
+from objstore.client.login import ApiRequest, ApiResponse, ExistingToken, Login, StorageEndpoint
 from objstore.core.names import quoted
 from objstore.http.status import RATE_LIMITED, HTTPStatus, is_success
 
@@ -39,7 +39,7 @@ class Session:
     def __init__(
         self,
         login: Login,
-        trust: Trust | None = None,
+        trust: TlsTrust | None = None,
         retries: int = RETRIES,
         *,
         account: str = "",
@@ -47,13 +47,13 @@ class Session:
     ) -> None:
         """`account` names an account to use instead of the user's own."""
         self._login = login
-        self._connections = Connections(trust or Trust())
+        self._connections = Connections(trust or TlsTrust())
         self._retries = retries
         self._account = account
         self._stopping = threading.Event()
         self._sleep = sleep or self._stopping.wait
         self._lock = threading.RLock()  # Held during a login, which opens a connection and may retry.
-        self._storage: Storage | None = None
+        self._storage: StorageEndpoint | None = None
         self._has_logged_in = False
         self.retried = 0
 
@@ -69,10 +69,10 @@ class Session:
         *,
         query: Mapping[str, str] | None = None,
         headers: Headers | None = None,
-        body: Body | None = None,
+        body: ReplayableBody | None = None,
         also: Iterable[int] = (),
         repeats: bool = True,
-    ) -> Answer:
+    ) -> ApiResponse:
         """Sends a request, with retries, and returns the complete response.
 
         path: The unquoted /container[/object], or '' for the account.
@@ -84,12 +84,12 @@ class Session:
         response, attempts = self._send_with_retries(
             request, frozenset(also), self._retries if repeats else 0, is_whole=True
         )
-        return Answer(response.status, response.headers, response.body, attempts)
+        return ApiResponse(response.status, response.headers, response.body, attempts)
 
     @contextmanager
     def reading(
         self, path: str, *, query: Mapping[str, str] | None = None, headers: Headers | None = None
-    ) -> Iterator[Reading]:
+    ) -> Iterator[StreamingResponse]:
         """Sends a GET whose body is read inside the `with` block. There are no retries once a response is accepted.
 
         Raises the same errors as request(). Reading the body may raise OSError or HTTPException.
@@ -101,14 +101,14 @@ class Session:
         finally:
             response.close()
 
-    def get_beside(self, path: str) -> Answer:
+    def get_from_root(self, path: str) -> ApiResponse:
         """Sends a GET for a quoted path at the endpoint's root, such as /info.
 
         A permanent 4xx response is returned too.
         """
         request = _Request("GET", path, path, {}, is_from_root=True)
         response, attempts = self._send_with_retries(request, _REFUSALS, self._retries, is_whole=True)
-        return Answer(response.status, response.headers, response.body, attempts)
+        return ApiResponse(response.status, response.headers, response.body, attempts)
 
     def pause(self, seconds: float) -> None:
         """Waits for the given time, or until stop() is called."""
@@ -130,8 +130,8 @@ class Session:
 
     def _send_with_retries(
         self, request: _Request, also: frozenset[int], retries: int, *, is_whole: bool
-    ) -> tuple[Reading, int]:
-        pause_s, problem, status, is_renewed = PAUSE_FIRST_S, "", 0, isinstance(self._login, Given)
+    ) -> tuple[StreamingResponse, int]:
+        pause_s, problem, status, is_renewed = PAUSE_FIRST_S, "", 0, isinstance(self._login, ExistingToken)
         for attempt in range(retries + 1):
             if attempt:
                 pause_s = self._back_off(pause_s)
@@ -152,7 +152,7 @@ class Session:
                 break
         self.check()
         text = f"{request.method} {request.path or '/'}: {problem}"
-        raise Refused(text, status) if status else ClientError(text)
+        raise RequestRefused(text, status) if status else ClientError(text)
 
     def _back_off(self, seconds: float) -> float:
         """Waits before a retry, and returns the next delay."""
@@ -161,35 +161,35 @@ class Session:
         self._sleep(seconds)
         return min(PAUSE_MAX_S, seconds * 2)
 
-    def _attempt(self, storage: Storage, request: _Request, is_whole: bool) -> Reading:
+    def _attempt(self, storage: StorageEndpoint, request: _Request, is_whole: bool) -> StreamingResponse:
         headers = {**request.headers, "X-Auth-Token": storage.token}
         parts = urlsplit(storage.url)
         base = f"{parts.scheme}://{parts.netloc}" if request.is_from_root else storage.url
-        response = exchange(self._connections, Question(request.method, base + request.target, headers), request.body)
+        response = exchange(self._connections, ApiRequest(request.method, base + request.target, headers), request.body)
         if is_whole or not is_success(response.status):
             response.load()
         return response
 
-    def _authorized(self) -> Storage:
+    def _authorized(self) -> StorageEndpoint:
         """Returns the endpoint, and logs in first if necessary. Raises ClientError."""
         with self._lock:
             if self._storage is None:
                 storage = self._log_in()
                 if self._account:
                     base = storage.url.rpartition("/")[0]
-                    storage = Storage(f"{base}/{quoted(self._account)}", storage.token)
+                    storage = StorageEndpoint(f"{base}/{quoted(self._account)}", storage.token)
                 self._storage = storage
             return self._storage
 
-    def _forget(self, refused: Storage) -> None:
+    def _forget(self, refused: StorageEndpoint) -> None:
         with self._lock:
             if self._storage == refused:
                 self._storage = None
 
-    def _log_in(self) -> Storage:
+    def _log_in(self) -> StorageEndpoint:
         request = self._login.question
         if request is None:
-            return self._login.storage(Answer(0, {}))
+            return self._login.storage(ApiResponse(0, {}))
         # The first login is not retried, because the user may have mistyped. Later ones ride out a brief outage.
         retries, pause_s = (self._retries if self._has_logged_in else 0), PAUSE_FIRST_S
         for attempt in range(retries + 1):
@@ -197,7 +197,7 @@ class Session:
                 pause_s = self._back_off(pause_s)
                 self.check()
             try:
-                response = exchange(self._connections, request, Bytes(request.body) if request.body else None)
+                response = exchange(self._connections, request, BytesBody(request.body) if request.body else None)
                 response.load()
             except (OSError, http.client.HTTPException) as error:
                 problem = ClientError(f"{request.url}: {str(error) or type(error).__name__}")
@@ -205,7 +205,7 @@ class Session:
             if attempt < retries and _is_transient(response.status):
                 continue
             self._has_logged_in = True
-            return self._login.storage(Answer(response.status, response.headers, response.body))
+            return self._login.storage(ApiResponse(response.status, response.headers, response.body))
         raise problem
 
 
@@ -221,7 +221,7 @@ class _Request:
     path: str
     target: str
     headers: Headers
-    body: Body | None = None
+    body: ReplayableBody | None = None
     is_from_root: bool = False
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from objstore.config.errors import ConfigError, ConfigProblem, located
 from objstore.config.inifile import read_ini
-from objstore.config.settings import Kind, Settings, boolean, decimal, number, setting, text
+from objstore.config.settings import Settings, SettingType, boolean, decimal, number, setting, text
 
 SECTION = "dispersion"
 
@@ -18,7 +18,7 @@ def _version(value: str) -> str:
     return value
 
 
-_auth_version = Kind(_version, "1.0")
+_auth_version = SettingType(_version, "1.0")
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from objstore.config.settings import Problem
+from objstore.config.settings import SettingProblem
 
 SECRET_WORDS = ("key", "secret", "password", "hash_path", "user_", "user64_", "credential")
 _USER_IN_URL = re.compile(r"://[^/\s]*@")
@@ -60,7 +60,7 @@ def holds_secrets(section: str) -> bool:
     return "auth" in section or "keymaster" in section
 
 
-def located(problems: Iterable[Problem], file: str, section: str) -> list[ConfigProblem]:
+def located(problems: Iterable[SettingProblem], file: str, section: str) -> list[ConfigProblem]:
     """Adds the file and the section to the problems of one section."""
     return [
         ConfigProblem(file, section, problem.key, problem.value, problem.expected, problem.hint) for problem in problems

@@ -25,24 +25,24 @@ Factory = Callable[..., Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Used:
+class FactoryReference:
     """A parsed `use` value. `is_ours` is true for a factory of objstore, or one of Swift that objstore replaces."""
 
     name: str
     is_ours: bool
 
 
-def used(value: str) -> Used:
+def parse_use(value: str) -> FactoryReference:
     """Parses the value of a `use` key."""
     match = _EGG.fullmatch(value.strip())
     if match is None:
-        return Used(value, False)
-    return Used(match["name"] or "main", match["distribution"] in (DISTRIBUTION, "swift"))
+        return FactoryReference(value, False)
+    return FactoryReference(match["name"] or "main", match["distribution"] in (DISTRIBUTION, "swift"))
 
 
 def our_egg(value: str) -> str:
     """Returns the `use` value for PasteDeploy. egg:swift#x becomes egg:objstore#x, and other values are unchanged."""
-    found = used(value)
+    found = parse_use(value)
     return f"egg:{DISTRIBUTION}#{found.name}" if found.is_ours else value
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.core.text_files import NotThisText, decoded
+from objstore.core.text_files import TextEncodingError, decoded
 
 DEFAULT = "DEFAULT"
 _HEADER = re.compile(r"\[(?P<name>[^]]+)\]")
@@ -23,7 +23,7 @@ _REFERENCE = re.compile(r"%\((?P<name>[^)]+)\)s")
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class IniEntry:
     """One key in a section. `is_set` is true for `set key = …`, which overrides [DEFAULT] for this section."""
 
     key: str
@@ -38,15 +38,15 @@ class IniFile:
     """The sections and defaults of a configuration. `path` is the file or directory that was read."""
 
     path: Path
-    sections: Mapping[str, Mapping[str, Entry]]
-    defaults: Mapping[str, Entry] = field(default_factory=dict)
+    sections: Mapping[str, Mapping[str, IniEntry]]
+    defaults: Mapping[str, IniEntry] = field(default_factory=dict)
 
     @property
     def here(self) -> Path:
         """The value of %(here)s: the directory that contains the file, or the conf.d directory itself."""
         return self.path if self.path.is_dir() else self.path.parent
 
-    def entries(self, section: str) -> Mapping[str, Entry]:
+    def entries(self, section: str) -> Mapping[str, IniEntry]:
         return self.sections.get(section, {})
 
     def pairs(self, section: str) -> dict[str, str]:
@@ -69,7 +69,7 @@ class IniFile:
         known = self.own_pairs(section)
         return {key: known[key] for key in self.entries(section)}
 
-    def shadowed(self, section: str) -> Iterator[tuple[Entry, Entry]]:
+    def shadowed(self, section: str) -> Iterator[tuple[IniEntry, IniEntry]]:
         """Yields each ignored entry of a section with the [DEFAULT] entry that shadows it, if their values differ."""
         for key, entry in self.entries(section).items():
             if not entry.is_set and key in self.defaults and self.defaults[key].value != entry.value:
@@ -88,7 +88,7 @@ def read_ini(path: Path, encoding: str = "utf-8") -> IniFile:
     files = sorted(path.glob("*.conf")) if path.is_dir() else [path]
     if not files:
         raise ConfigError([ConfigProblem(str(path), "", "", "", "at least one *.conf file in this directory")])
-    sections: dict[str, dict[str, Entry]] = {}
+    sections: dict[str, dict[str, IniEntry]] = {}
     problems: list[ConfigProblem] = []
     for file in files:
         found, wrong = _scan(file, encoding)
@@ -101,14 +101,14 @@ def read_ini(path: Path, encoding: str = "utf-8") -> IniFile:
     return IniFile(path, sections, defaults)
 
 
-def _scan(file: Path, encoding: str) -> tuple[dict[str, dict[str, Entry]], list[ConfigProblem]]:
+def _scan(file: Path, encoding: str) -> tuple[dict[str, dict[str, IniEntry]], list[ConfigProblem]]:
     try:
         text = decoded(file.read_bytes(), encoding)
     except OSError as error:
         raise ConfigError([ConfigProblem(str(file), "", "", "", "a readable file", error.strerror or "")]) from None
-    except NotThisText as error:
+    except TextEncodingError as error:
         raise ConfigError([ConfigProblem(f"{file}:{error.line}", "", "", "", "plain text", str(error))]) from None
-    sections: dict[str, dict[str, Entry]] = {}
+    sections: dict[str, dict[str, IniEntry]] = {}
     problems: list[ConfigProblem] = []
     section = key = ""
     for number, line in enumerate(text.split("\n"), start=1):
@@ -117,7 +117,7 @@ def _scan(file: Path, encoding: str) -> tuple[dict[str, dict[str, Entry]], list[
             key = key if bare else ""
         elif line[0] in " \t" and key:
             entry = sections[section][key]
-            sections[section][key] = Entry(key, f"{entry.value}\n{bare}", file, entry.line, entry.is_set)
+            sections[section][key] = IniEntry(key, f"{entry.value}\n{bare}", file, entry.line, entry.is_set)
         elif header := _HEADER.fullmatch(bare):
             section, key = header["name"], ""
             sections.setdefault(section, {})
@@ -133,12 +133,12 @@ def _scan(file: Path, encoding: str) -> tuple[dict[str, dict[str, Entry]], list[
     return sections, problems
 
 
-def _entry(key: str, value: str, file: Path, line: int) -> Entry:
+def _entry(key: str, value: str, file: Path, line: int) -> IniEntry:
     is_set = key.startswith("set ")
-    return Entry(key.removeprefix("set ").strip(), value, file, line, is_set)
+    return IniEntry(key.removeprefix("set ").strip(), value, file, line, is_set)
 
 
-def _twice(entry: Entry, section: str, first_line: int) -> ConfigProblem:
+def _twice(entry: IniEntry, section: str, first_line: int) -> ConfigProblem:
     return ConfigProblem(
         f"{entry.file}:{entry.line}",
         section,

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, Settings, setting
+from objstore.config.settings import Settings, SettingType, setting
 
 IO_CLASSES = {"IOPRIO_CLASS_RT": 1, "IOPRIO_CLASS_BE": 2, "IOPRIO_CLASS_IDLE": 3}
 """The kernel's numbers for the I/O classes, from ioprio_set(2)."""
 
 
-def _maybe(least: int, most: int) -> Kind:
+def _maybe(least: int, most: int) -> SettingType:
     def parse(text: str) -> int | None:
         if not text:
             return None
@@ -23,7 +23,7 @@ def _maybe(least: int, most: int) -> Kind:
             raise ValueError(f"{value} is out of range")
         return value
 
-    return Kind(parse, f"a whole number from {least} to {most}, or nothing")
+    return SettingType(parse, f"a whole number from {least} to {most}, or nothing")
 
 
 def _io_class(text: str) -> int | None:
@@ -47,7 +47,7 @@ class PrioritySettings(Settings):
     )
     ionice_class: int | None = setting(
         "",
-        Kind(_io_class, "one of " + ", ".join(IO_CLASSES) + ", or nothing"),
+        SettingType(_io_class, "one of " + ", ".join(IO_CLASSES) + ", or nothing"),
         "IOPRIO_CLASS_RT, IOPRIO_CLASS_BE or IOPRIO_CLASS_IDLE, for I/O schedulers that support classes. If empty, a "
         "server keeps its inherited class and a daemon uses IOPRIO_CLASS_BE.",
         advanced=True,

@@ -18,10 +18,18 @@ from typing import TypeVar
 
 from objstore.config.boot import PASTE_KEYS
 from objstore.config.errors import UNKNOWN, ConfigProblem, holds_secrets
-from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, Factories, installed, replacement, used
-from objstore.config.inifile import DEFAULT, Entry, IniFile
-from objstore.config.server import LEFT_ALONE, ServerSettings
-from objstore.config.settings import Problem, Settings, did_you_mean, is_quoted
+from objstore.config.factories import (
+    APP_GROUP,
+    DAEMON_GROUP,
+    FILTER_GROUP,
+    Factories,
+    installed,
+    parse_use,
+    replacement,
+)
+from objstore.config.inifile import DEFAULT, IniEntry, IniFile
+from objstore.config.server import IGNORED_SWIFT_KEYS, ServerSettings
+from objstore.config.settings import SettingProblem, Settings, did_you_mean, is_quoted
 
 _KINDS = ("pipeline", "app", "filter", "composite", "application", "filter-app")
 # Sections of Swift's files that objstore does not read.
@@ -34,7 +42,7 @@ S = TypeVar("S", bound=Settings)
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class ConfigReport:
     """The result of a check. Problems prevent the server from starting, and notes are only logged."""
 
     problems: tuple[ConfigProblem, ...]
@@ -50,7 +58,7 @@ class Stage:
     settings_class: type[Settings] | None
 
 
-def check(ini: IniFile, known: Factories | None = None) -> Report:
+def check(ini: IniFile, known: Factories | None = None) -> ConfigReport:
     """Checks a server's file against the factories in `known`, which defaults to the installed ones.
 
     The factories' modules are imported, but nothing is built.
@@ -75,7 +83,7 @@ def check(ini: IniFile, known: Factories | None = None) -> Report:
     problems += _section_names(ini, (*factories.names(DAEMON_GROUP), *_SWIFTS_OWN))
     notes += _literal(ini)
     # A filter that occurs twice in the pipeline is checked twice, so remove duplicates.
-    return Report(tuple(dict.fromkeys(problems)), tuple(dict.fromkeys(notes)))
+    return ConfigReport(tuple(dict.fromkeys(problems)), tuple(dict.fromkeys(notes)))
 
 
 def daemon_settings(ini: IniFile, section: str, settings_class: type[S]) -> tuple[S, list[ConfigProblem]]:
@@ -87,7 +95,7 @@ def daemon_settings(ini: IniFile, section: str, settings_class: type[S]) -> tupl
     known = settings_class.keys()
     settings, problems = settings_class.from_pairs(
         {key: value for key, value in values.items() if key in mine or key in known},
-        ignore=LEFT_ALONE.union(ServerSettings.keys()),
+        ignore=IGNORED_SWIFT_KEYS.union(ServerSettings.keys()),
     )
     return settings, [_located(section, mine[item.key], item) for item in problems if item.key in mine]
 
@@ -133,7 +141,7 @@ def _stages(ini: IniFile, factories: Factories, problems: list[ConfigProblem]) -
         if is_quoted(entry.value):
             problems.append(_problem(section, entry, "use = egg:objstore#NAME", "without quotation marks"))
             continue
-        found = used(entry.value)
+        found = parse_use(entry.value)
         group = APP_GROUP if is_app else FILTER_GROUP
         known = factories.settings_class(group, found.name) if found.is_ours else None
         if found.is_ours and known is None:
@@ -187,7 +195,7 @@ def _default_problems(ini: IniFile, classes: Iterable[type[Settings]]) -> Iterat
     reported = set()
     for key, entry in ini.defaults.items():
         if key not in known and not (wildcards and key.startswith(wildcards)):
-            yield _located(DEFAULT, entry, Problem(key, entry.value, UNKNOWN, did_you_mean(key, known)))
+            yield _located(DEFAULT, entry, SettingProblem(key, entry.value, UNKNOWN, did_you_mean(key, known)))
     for settings_class in classes:
         mine = {key: values[key] for key in ini.defaults if key in settings_class.keys()}
         for problem in settings_class.from_pairs(mine)[1]:
@@ -201,7 +209,7 @@ def _ineffective(ini: IniFile, classes: Iterable[type[Settings]]) -> Iterator[st
     """Yields a note for each of Swift's keys in [DEFAULT] that is accepted but has no effect."""
     known = frozenset(ServerSettings.keys()).union(*(settings_class.keys() for settings_class in classes))
     for key, entry in ini.defaults.items():
-        if key in LEFT_ALONE and key not in known:
+        if key in IGNORED_SWIFT_KEYS and key not in known:
             yield f"{_place(entry)}: [DEFAULT] {key} is a setting of Swift that has no effect here"
 
 
@@ -214,7 +222,7 @@ def _unused(ini: IniFile, section: str, settings_class: type[Settings]) -> Itera
 
 
 def _default_names(classes: Iterable[type[Settings]]) -> frozenset[str]:
-    return LEFT_ALONE.union(ServerSettings.keys(), *(settings_class.keys() for settings_class in classes))
+    return IGNORED_SWIFT_KEYS.union(ServerSettings.keys(), *(settings_class.keys() for settings_class in classes))
 
 
 def _section_names(ini: IniFile, known: Sequence[str]) -> Iterator[ConfigProblem]:
@@ -227,7 +235,7 @@ def _section_names(ini: IniFile, known: Sequence[str]) -> Iterator[ConfigProblem
         yield ConfigProblem(str(ini.path), section, "", "", "[DEFAULT], [pipeline:main], [app:…] or [filter:…]", hint)
 
 
-def _in_other_case(key: str, entries: Mapping[str, Entry]) -> str:
+def _in_other_case(key: str, entries: Mapping[str, IniEntry]) -> str:
     """Returns a hint if a missing key is present with different capitalization."""
     found = next((entry for name, entry in entries.items() if name.lower() == key), None)
     return f"line {found.line} has {found.key!r}; names are case-sensitive" if found is not None else ""
@@ -244,21 +252,21 @@ def _literal(ini: IniFile) -> Iterator[str]:
                 yield f"{_place(entry)}: [{section}] {entry.key}: the value includes {what}"
 
 
-def _shadow_note(section: str, ignored: Entry, winner: Entry) -> str:
+def _shadow_note(section: str, ignored: IniEntry, winner: IniEntry) -> str:
     return (
         f"{_place(ignored)}: [{section}] {ignored.key} has no effect, because [DEFAULT] has it too "
         f"(line {winner.line}): write `set {ignored.key} = …`"
     )
 
 
-def _located(section: str, entry: Entry, problem: Problem) -> ConfigProblem:
+def _located(section: str, entry: IniEntry, problem: SettingProblem) -> ConfigProblem:
     value = "***" if problem.expected == UNKNOWN and holds_secrets(section) else problem.value
     return ConfigProblem(_place(entry), section, problem.key, value, problem.expected, problem.hint)
 
 
-def _problem(section: str, entry: Entry, expected: str, hint: str) -> ConfigProblem:
+def _problem(section: str, entry: IniEntry, expected: str, hint: str) -> ConfigProblem:
     return ConfigProblem(_place(entry), section, entry.key, entry.value, expected, hint)
 
 
-def _place(entry: Entry) -> str:
+def _place(entry: IniEntry) -> str:
     return f"{entry.file}:{entry.line}"

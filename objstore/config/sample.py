@@ -17,7 +17,7 @@ from objstore.config import dispersion, drive_audit
 from objstore.config.cluster import HashSettings, LimitSettings, OwnSettings, PolicySettings
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, Factories, installed
 from objstore.config.filters import Filter, default_pipeline, filters_of
-from objstore.config.server import FOR_PEOPLE, ROLE_PORTS, ServerSettings
+from objstore.config.server import CLIENT_FACING_ROLES, ROLE_PORTS, ServerSettings
 from objstore.config.settings import Settings
 from objstore.config.settings import text as anything
 
@@ -58,7 +58,7 @@ def samples(known: Factories | None = None) -> dict[str, str]:
 def _server(name: str, factories: Factories) -> str:
     app = name.removesuffix("-server")
     filters = filters_of(app)
-    left_out = _STORAGE_KEYS if name in FOR_PEOPLE else frozenset()
+    left_out = _STORAGE_KEYS if name in CLIENT_FACING_ROLES else frozenset()
     parts = [_HEAD.format(title=_TITLES[name]), _section("DEFAULT", ServerSettings, left_out=left_out)]
     parts.append(f"[pipeline:main]\npipeline = {' '.join(default_pipeline(app))}\n")
     parts.append(_paste_section(f"app:{name}", app, factories.settings_class(APP_GROUP, app)))

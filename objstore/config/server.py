@@ -11,7 +11,7 @@ import os
 from dataclasses import dataclass
 
 from objstore.config.priority import PrioritySettings
-from objstore.config.settings import Kind, boolean, choice, decimal, number, setting, text
+from objstore.config.settings import SettingType, boolean, choice, decimal, number, setting, text
 from objstore.config.statsd import StatsdSettings
 
 ROLE_PORTS = {
@@ -21,10 +21,10 @@ ROLE_PORTS = {
     "account-server": 6202,
     "console": 8090,
 }
-FOR_PEOPLE = ("proxy-server", "console")
+CLIENT_FACING_ROLES = ("proxy-server", "console")
 """The roles that clients connect to, which belong to no storage node."""
 
-LEFT_ALONE = frozenset(
+IGNORED_SWIFT_KEYS = frozenset(
     """
     bind_timeout keep_idle eventlet_debug log_custom_handlers log_udp_host log_udp_port
     log_statsd_label_mode log_statsd_emit_legacy disable_fallocate
@@ -51,7 +51,7 @@ def _worker_count(text: str) -> int:
     return max(1, count)
 
 
-workers = Kind(_worker_count, "auto, or a whole number")
+workers = SettingType(_worker_count, "auto, or a whole number")
 
 
 def _networks(text: str) -> tuple[Network, ...]:
@@ -64,7 +64,7 @@ def _networks(text: str) -> tuple[Network, ...]:
     return tuple(found)
 
 
-networks = Kind(_networks, "addresses and networks like 10.0.0.5 10.1.0.0/16")
+networks = SettingType(_networks, "addresses and networks like 10.0.0.5 10.1.0.0/16")
 
 
 @dataclass(frozen=True)

@@ -20,7 +20,7 @@ from typing import Any, ClassVar, Self, TypeVar
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class SettingProblem:
     """One problem with one key. `expected` completes the phrase 'expected …', and `hint` is a next step or ''."""
 
     key: str
@@ -30,7 +30,7 @@ class Problem:
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class SettingType:
     """The type of a setting. `parse` converts its text or raises ValueError, and `expected` describes the valid
     values."""
 
@@ -38,7 +38,7 @@ class Kind:
     expected: str
 
 
-def setting(default: str, kind: Kind, doc: str, *, advanced: bool = False, is_used: bool = True) -> Any:
+def setting(default: str, kind: SettingType, doc: str, *, advanced: bool = False, is_used: bool = True) -> Any:
     """Returns a field for a Settings class.
 
     default: The default as it would be written in the file. It must parse.
@@ -86,7 +86,7 @@ class Settings:
     @classmethod
     def from_pairs(
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
-    ) -> tuple[Self, list[Problem]]:
+    ) -> tuple[Self, list[SettingProblem]]:
         """Returns the settings of a section and its problems. A key with a problem keeps its default.
 
         ignore: Keys that belong elsewhere, such as PasteDeploy's `use` or the [DEFAULT] keys of other sections.
@@ -94,16 +94,16 @@ class Settings:
         known, values, extra, problems = cls.keys(), {}, {}, []
         for key, text in pairs.items():
             if key in known:
-                kind: Kind = known[key].metadata["kind"]
+                kind: SettingType = known[key].metadata["kind"]
                 try:
                     values[key] = kind.parse(text.strip())
                 except ValueError as error:
                     hint = "without quotation marks" if is_quoted(text) else _hint(error)
-                    problems.append(Problem(key, text, kind.expected, hint))
+                    problems.append(SettingProblem(key, text, kind.expected, hint))
             elif key.startswith(cls.WILDCARDS) and cls.WILDCARDS:
                 extra[key] = text
             elif key not in ignore:
-                problems.append(Problem(key, text, "a known setting", did_you_mean(key, known)))
+                problems.append(SettingProblem(key, text, "a known setting", did_you_mean(key, known)))
         return cls(**values, extra=extra), problems
 
 
@@ -128,7 +128,7 @@ def _hint(error: ValueError) -> str:
     return "" if message.startswith(("invalid literal", "could not convert")) else message
 
 
-def number(least: int, most: int | None = None) -> Kind:
+def number(least: int, most: int | None = None) -> SettingType:
     """Returns the type of an integer from `least` to `most` inclusive."""
 
     def parse(text: str) -> int:
@@ -137,12 +137,12 @@ def number(least: int, most: int | None = None) -> Kind:
             raise ValueError(f"{value} is out of range")
         return value
 
-    return Kind(
+    return SettingType(
         parse, f"a whole number from {least} to {most}" if most is not None else f"a whole number, {least} or more"
     )
 
 
-def decimal(least: float, most: float | None = None) -> Kind:
+def decimal(least: float, most: float | None = None) -> SettingType:
     """Returns the type of a finite number from `least` to `most` inclusive, for seconds, factors and percentages."""
 
     def parse(text: str) -> float:
@@ -151,16 +151,18 @@ def decimal(least: float, most: float | None = None) -> Kind:
             raise ValueError(f"{text} is out of range")
         return value
 
-    return Kind(parse, f"a number from {least:g} to {most:g}" if most is not None else f"a number, {least:g} or more")
+    return SettingType(
+        parse, f"a number from {least:g} to {most:g}" if most is not None else f"a number, {least:g} or more"
+    )
 
 
-def choice(*options: str) -> Kind:
+def choice(*options: str) -> SettingType:
     def parse(text: str) -> str:
         if text.lower() not in options:
             raise ValueError("")
         return text.lower()
 
-    return Kind(parse, "one of " + ", ".join(options))
+    return SettingType(parse, "one of " + ", ".join(options))
 
 
 def _boolean(text: str) -> bool:
@@ -187,8 +189,8 @@ def reads(settings_class: type[Settings]) -> Callable[[F], F]:
     return mark
 
 
-text = Kind(str, "text")
-boolean = Kind(_boolean, "yes or no")
-names = Kind(
+text = SettingType(str, "text")
+boolean = SettingType(_boolean, "yes or no")
+names = SettingType(
     lambda value: tuple(item.strip() for item in value.split(",") if item.strip()), "names separated by commas"
 )

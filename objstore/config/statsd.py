@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, Settings, decimal, number, setting, text
+from objstore.config.settings import Settings, SettingType, decimal, number, setting, text
 
 
 def _prefix(value: str) -> str:
@@ -17,7 +17,7 @@ def _prefix(value: str) -> str:
     return value.strip(".")
 
 
-metric_prefix = Kind(_prefix, "a prefix for metric names")
+metric_prefix = SettingType(_prefix, "a prefix for metric names")
 
 
 @dataclass(frozen=True)

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from objstore.config.factories import DAEMON_GROUP, Factories, installed
-from objstore.config.server import FOR_PEOPLE, ROLE_PORTS
+from objstore.config.server import CLIENT_FACING_ROLES, ROLE_PORTS
 
 NODE_TARGET = "objstore-node.target"
 _AGENT = "agent"
@@ -118,13 +118,13 @@ def units(known: Factories | None = None) -> dict[str, str]:
     texts = {f"objstore-{role}.service": _server(role) for role in ROLE_PORTS}
     texts |= {f"objstore-{name}.service": _daemon(name) for name in daemons}
     texts[f"objstore-{_AGENT}.service"] = _agent()
-    wanted = sorted(texts.keys() - {f"objstore-{role}.service" for role in FOR_PEOPLE})
+    wanted = sorted(texts.keys() - {f"objstore-{role}.service" for role in CLIENT_FACING_ROLES})
     texts[NODE_TARGET] = _HEAD + _TARGET.format(wants="\n".join(f"Wants={name}" for name in wanted))
     return texts
 
 
 def _server(role: str) -> str:
-    is_of_node = role not in FOR_PEOPLE
+    is_of_node = role not in CLIENT_FACING_ROLES
     return _HEAD + _SERVICE.format(
         name=role,
         argument=f"/etc/swift/{role}.conf",

@@ -17,17 +17,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Set
 
-from objstore.consistency.joint_quorum import Seats
-from objstore.ring.model import Node
-from objstore.wire.consistency.times import PRIMARIES, VOTE, primaries_in
+from objstore.consistency.joint_quorum import ReplicaSlots
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.consistency.times import PRIMARIES, STALE, primaries_in
 
 
-class Voters:
+class InSyncReplicas:
     """The in-sync replicas of one read or write. A response can exclude a replica that responded earlier."""
 
     __slots__ = ("_devices", "_pair", "_slots", "named")
 
-    def __init__(self, seats: Seats | None = None) -> None:
+    def __init__(self, seats: ReplicaSlots | None = None) -> None:
         """Takes the partition's replica slots, which may be omitted if no replica moves."""
         self._slots = seats if seats is not None and seats.pair else None
         self._pair: set[int] = set()
@@ -36,10 +36,10 @@ class Voters:
         self.named: Set[int] | None = None
         """The IDs of the drives that every response lists as primaries; None until a response lists any."""
 
-    def record(self, node: Node, headers: Mapping[str, str]) -> None:
+    def record(self, node: ReplicaLocation, headers: Mapping[str, str]) -> None:
         """Records a primary's response, which replaces its previous one."""
         index = node.index or 0
-        if VOTE in headers:
+        if STALE in headers:
             self._devices.pop(index, None)
         else:
             self._devices[index] = node.id
@@ -52,7 +52,7 @@ class Voters:
                 named |= self._slots.devices
             self.named = named if self.named is None else self.named & named
 
-    def lose(self, node: Node) -> None:
+    def lose(self, node: ReplicaLocation) -> None:
         """Forgets the response of a primary that has since failed."""
         self._devices.pop(node.index or 0, None)
         self._pair.discard(node.index or 0)

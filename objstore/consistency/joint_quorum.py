@@ -21,10 +21,10 @@ from collections.abc import Collection, Iterable, Set
 from functools import lru_cache
 
 from objstore.consistency.write_quorum import majority
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 
 
-class Seats:
+class ReplicaSlots:
     """The replica slots of one partition.
 
     count: The number of slots.
@@ -61,13 +61,13 @@ class Seats:
         return sum(member not in self.pair for member in members) + representatives.issubset(members) >= self.majority
 
 
-def seats_of(members: Collection[Node]) -> Seats:
+def replica_slots_of(members: Collection[ReplicaLocation]) -> ReplicaSlots:
     """Returns the replica slots of a partition, given all its members (Ring.members) in any order."""
     for source in members:
         if source.shares is not None:
             devices = frozenset(node.id for node in members if node is source or node.index == source.shares)
-            return Seats(len(members) - 1, source.shares, devices)
+            return ReplicaSlots(len(members) - 1, source.shares, devices)
     return _unshared(len(members))
 
 
-_unshared = lru_cache(maxsize=16)(Seats)
+_unshared = lru_cache(maxsize=16)(ReplicaSlots)

@@ -27,30 +27,30 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Set
 from typing import NamedTuple
 
-from objstore.consistency.joint_quorum import Seats
+from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.core.timestamp import Timestamp
-from objstore.wire.consistency.times import NOTHING, Times
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 
 
-class Spread(NamedTuple):
+class RepairPush(NamedTuple):
     """A repair that is needed: member `holder` has data that the responding members in `lacking` do not have."""
 
     holder: int
     lacking: tuple[int, ...]
 
 
-class Agreement:
+class ReadQuorum:
     """The versions reported by the members of a partition, by index. A member's response replaces its earlier one."""
 
     def __init__(self, count: int, shared: int | None = None) -> None:
         """Takes `count` and `shared` as ReplicaSlots does."""
-        self._slots = Seats(count, shared)
+        self._slots = ReplicaSlots(count, shared)
         self._count = self._slots.member_count
         self.majority = self._slots.majority
-        self._copies: dict[int, Times] = {}
+        self._copies: dict[int, ReplicaTimes] = {}
         self._in_sync: set[int] = set()
 
-    def record(self, primary: int, times: Times, voters: Set[int]) -> None:
+    def record(self, primary: int, times: ReplicaTimes, voters: Set[int]) -> None:
         """Records a member's version. `voters` are the members that are in sync after this response."""
         self._copies[primary] = times
         self._in_sync = self._copies.keys() & voters
@@ -64,7 +64,7 @@ class Agreement:
         self._copies.pop(primary, None)
         self._in_sync -= self._slots.pair if primary in self._slots.pair else {primary}
 
-    def copy_of(self, primary: int) -> Times:
+    def copy_of(self, primary: int) -> ReplicaTimes:
         return self._copies[primary]
 
     @property
@@ -102,18 +102,18 @@ class Agreement:
             return ()
         return holders
 
-    def spread(self) -> Spread | None:
+    def spread(self) -> RepairPush | None:
         """Returns the repair that is needed to decide the read, or None if all counted replicas agree."""
         counted = self._counted()
         known = _known(counted)
         for holder in sorted(known, key=lambda index: (known[index].data, known[index].touched), reverse=True):
             lacking = [index for index in counted if index not in known or not known[index].covers(known[holder])]
             if lacking:
-                return Spread(holder, tuple(lacking))
+                return RepairPush(holder, tuple(lacking))
         return None
 
     def _by_slot(
-        self, known: dict[int, Times], choose: Callable[[Iterable[Timestamp]], Timestamp]
+        self, known: dict[int, ReplicaTimes], choose: Callable[[Iterable[Timestamp]], Timestamp]
     ) -> tuple[list[Timestamp], list[Timestamp]]:
         """Returns the timestamps of the bodies and of the last changes, one per replica slot, newest first.
 
@@ -129,13 +129,13 @@ class Agreement:
             changes.append(choose(times.touched for times in shared))
         return sorted(bodies, reverse=True), sorted(changes, reverse=True)
 
-    def _is_decided(self, known: dict[int, Times], body: Timestamp, change: Timestamp) -> bool:
+    def _is_decided(self, known: dict[int, ReplicaTimes], body: Timestamp, change: Timestamp) -> bool:
         """Returns whether neither the old placement nor the new one can have acknowledged anything newer."""
         bodies, changes = self._by_slot(known, max)
         rank = self.majority - 1 if len(self._in_sync) == self._count else 0
         return (bodies[rank], changes[rank]) == (body, change)
 
-    def _counted(self) -> dict[int, Times]:
+    def _counted(self) -> dict[int, ReplicaTimes]:
         """Returns the in-sync replicas, or all replicas if those are no majority and every member has responded."""
         if len(self._in_sync) == len(self._copies):
             return self._copies
@@ -144,7 +144,7 @@ class Agreement:
         return {index: times for index, times in self._copies.items() if index in self._in_sync}
 
 
-def _known(copies: dict[int, Times]) -> dict[int, Times]:
+def _known(copies: dict[int, ReplicaTimes]) -> dict[int, ReplicaTimes]:
     """Returns the replicas that have a record of the name.
 
     A server reports an expired object as deleted at the time of its last change. If another replica reports a live

@@ -32,13 +32,13 @@ DIRECTORY = "votes"
 _NEW = "new"
 REMEMBERED_S = 604_800.0
 """The default time for which tombstones are kept."""
-WITHOUT_VOTE = "without_vote"
+STALE_PARTITIONS = "without_vote"
 """The name of the replicator's counter of partitions that are still stale after a pass."""
 _MARK_BYTES = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Ballot:
+class SyncState:
     """The partitions for which one drive is in sync.
 
     partitions: Partition numbers as they appear in paths.
@@ -62,12 +62,12 @@ class Ballot:
         return frozenset(str(2 * int(each) + half) for each in self.partitions for half in (0, 1))
 
 
-NONE = Ballot()
+NONE = SyncState()
 _File = tuple[int, int]
 """The inode and modification time, which differ for every file that is written."""
 
 
-class Votes:
+class SyncStateStore:
     """Reads and writes the sync state of one data directory on a node's drives. Only a drive's replicator writes it."""
 
     def __init__(
@@ -83,14 +83,14 @@ class Votes:
         self._datadir = datadir
         self._clock = clock
         self._remembered_s = remembered_s
-        self._known: dict[str, tuple[_File, Ballot]] = {}
+        self._known: dict[str, tuple[_File, SyncState]] = {}
 
     def has(self, drive: str, partition: str) -> bool:
         """Returns whether the drive is in sync for the partition. Every response calls this; it costs one stat()."""
         ballot = self.ballot(drive)
         return ballot is None or partition in ballot.partitions
 
-    def ballot(self, drive: str) -> Ballot | None:
+    def ballot(self, drive: str) -> SyncState | None:
         """Returns the drive's sync state, or None if the drive is untracked."""
         try:
             found = os.stat(self._path(drive))
@@ -103,7 +103,7 @@ class Votes:
             return self._read(drive)
         return known[1]
 
-    def write(self, fs: Fs, drive: str, ballot: Ballot) -> Ballot:
+    def write(self, fs: Fs, drive: str, ballot: SyncState) -> SyncState:
         """Writes the state durably and returns it with its new marker. Blocks. Raises OSError."""
         ballot = replace(ballot, mark=secrets.token_hex(_MARK_BYTES), written_s=self._clock.now().seconds)
         head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
@@ -130,13 +130,13 @@ class Votes:
             raise
         return ballot
 
-    def _read(self, drive: str) -> Ballot:
+    def _read(self, drive: str) -> SyncState:
         """Reads the drive's file. Returns NONE if it is unreadable, belongs to another drive or is too old."""
         try:
             with open(self._path(drive), encoding="ascii") as file:
                 found = os.fstat(file.fileno())
                 mark, count, written_s = file.readline().split()
-                ballot = Ballot(frozenset(file.readline().split()), int(count), mark, float(written_s))
+                ballot = SyncState(frozenset(file.readline().split()), int(count), mark, float(written_s))
         except (OSError, ValueError):
             return NONE
         recorded = self._recorded(drive)
@@ -166,7 +166,7 @@ class Votes:
         return f"{self._memory}/{DIRECTORY}-{drive}-{self._datadir}"
 
 
-def withhold(fs: Fs, drive: Path) -> None:
+def mark_stale(fs: Fs, drive: Path) -> None:
     """Marks the drive as stale, so that every partition assigned to it is backfilled first. Blocks. Raises OSError."""
     directory = str(drive / DIRECTORY)
     fs.make_directories(directory)

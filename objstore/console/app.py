@@ -18,18 +18,18 @@ from pathlib import Path
 
 from objstore import __version__
 from objstore.admin.remote.errors import refusal_to_json
-from objstore.admin.reports.moves import Pace
+from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.admin.users.user_file import UserError
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.local.servers import PROXY_NODE, glance_at
+from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
 from objstore.console.api import cluster, drives, nodes, users
-from objstore.console.api.request import Asked, Refused
-from objstore.console.callers import Callers
+from objstore.console.api.request import AdminRequest, ConsoleRefused
+from objstore.console.callers import ConsoleAuthenticator
 from objstore.console.endpoint import Endpoint
 from objstore.console.keystone_login import KeystoneLogin
 from objstore.console.page_files import PageFiles
@@ -58,7 +58,7 @@ class ConsoleApp:
         self,
         pages: PageFiles,
         endpoint: Endpoint,
-        callers: Callers,
+        callers: ConsoleAuthenticator,
         keystone: KeystoneLogin | None,
         directory: ClusterDirectory | None,
     ) -> None:
@@ -73,7 +73,7 @@ class ConsoleApp:
         self._keystone = keystone
         self._directory = directory
         self._threads = ThreadPool(_THREADS)
-        self._pace = Pace(monotonic)
+        self._pace = MoveRateEstimator(monotonic)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         request = Request(environ)
@@ -105,7 +105,7 @@ class ConsoleApp:
         return self._pages.respond(request, self._storage_url(request))
 
     def _storage_url(self, request: Request) -> str:
-        return self._endpoint.seen_from(request.header("host", "") or "")
+        return self._endpoint.url_for_host(request.header("host", "") or "")
 
     def storage(self, request: Request) -> Response:
         logins = [*(["key"] if self._callers.have_keys else []), *(["keystone"] if self._keystone is not None else [])]
@@ -116,7 +116,7 @@ class ConsoleApp:
             return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
         try:
             return _json(self._keystone.log_in(Fields.parse(_body(request), "body")))
-        except Refused as error:
+        except ConsoleRefused as error:
             return _error_response(error.status, str(error))
 
     def link(self, request: Request) -> Response:
@@ -125,7 +125,7 @@ class ConsoleApp:
         path, key = fields.long_text("path", _PATH_MAX), fields.text("key", _KEY_MAX)
         return _json({"query": signed_query("GET", path, fields.number("expires", 1), key, "sha256")})
 
-    def _administer(self, request: Request, handler: Callable[[Asked], object], name: str) -> Response:
+    def _administer(self, request: Request, handler: Callable[[AdminRequest], object], name: str) -> Response:
         caller = self._callers.who(request.environ)
         if caller.status != HTTPStatus.OK:
             return _error_response(caller.status, "expected a valid token in X-Auth-Token")
@@ -138,11 +138,11 @@ class ConsoleApp:
                 HTTPStatus.NOT_FOUND,
                 "administration is disabled, because cluster_directory is not set in this console's file",
             )
-        admin_request = Asked(self._directory, caller.name, self._pace, name, _body(request))
+        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, _body(request))
         try:
             # Run in a native thread, because drives and other nodes may stall.
             return _json(self._threads.run(handler, admin_request))
-        except Refused as error:
+        except ConsoleRefused as error:
             return _error_response(error.status, str(error))
         except (DomainError, ChangeRefused, UserError, ConfigError) as error:
             return _json(refusal_to_json(error), status_of(error) or HTTPStatus.CONFLICT)
@@ -153,27 +153,27 @@ ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, Request], Response]] = {
     ("POST", "/api/v1/logins"): ConsoleApp.log_in,
     ("POST", "/api/v1/links"): ConsoleApp.link,
 }
-ADMINISTRATION: Mapping[tuple[str, str], Callable[[Asked], object]] = {
+ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/cluster"): cluster.status,
     ("GET", "/api/v1/requests"): cluster.requests,
     ("GET", "/api/v1/requests/MINUTES"): cluster.requests,
     ("GET", "/api/v1/rings"): cluster.rings,
     ("GET", "/api/v1/processes"): cluster.processes,
     ("POST", "/api/v1/steps"): nodes.pause,
-    ("POST", "/api/v1/nodes/NODE"): nodes.hold_or_start,
-    ("POST", "/api/v1/node-tokens"): nodes.make_token,
+    ("POST", "/api/v1/nodes/NODE"): nodes.stop_or_start,
+    ("POST", "/api/v1/node-tokens"): nodes.create_token,
     ("POST", "/api/v1/holder"): nodes.take_over,
     ("POST", "/api/v1/cluster-keys"): nodes.rotate_key,
     ("POST", "/api/v1/drive-plans"): drives.plan,
     ("POST", "/api/v1/drive-changes"): drives.apply,
-    ("GET", "/api/v1/users"): users.listed,
-    ("POST", "/api/v1/users"): users.make,
+    ("GET", "/api/v1/users"): users.list_users,
+    ("POST", "/api/v1/users"): users.create_user,
     ("PUT", "/api/v1/users/USER"): users.change_groups,
     ("POST", "/api/v1/users/USER"): users.change_key,
     ("DELETE", "/api/v1/users/USER"): users.remove,
     ("POST", "/api/v1/user-pushes"): users.push,
     ("POST", "/api/v1/token-keys"): users.rotate_tokens,
-    ("POST", "/api/v1/access-keys"): users.make_access_key,
+    ("POST", "/api/v1/access-keys"): users.create_access_key,
     ("DELETE", "/api/v1/access-keys/ID"): users.revoke_access_key,
 }
 """The routes for cluster administrators. A last segment in capitals matches any text."""
@@ -216,12 +216,12 @@ def _error(error: Exception, request: Request) -> Response:
 def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp:
     """Builds the application (paste.app_factory). Raises ConfigError with every problem."""
     settings = settings_for(ConsoleSettings, global_conf, local_conf)
-    proxy = glance_at(_proxy_conf(settings, global_conf), "proxy-server", PROXY_NODE)
+    proxy = scan_server(_proxy_conf(settings, global_conf), "proxy-server", PROXY_NODE)
     scheme = "https" if proxy.settings.cert_file else "http"
     endpoint = Endpoint(settings.storage_endpoint, scheme, proxy.address[1])
     directory = ClusterDirectory(Path(settings.cluster_directory).resolve()) if settings.cluster_directory else None
     return ConsoleApp(
-        PageFiles.of_package(), endpoint, Callers(proxy.ini), KeystoneLogin.of_proxy(proxy.ini), directory
+        PageFiles.of_package(), endpoint, ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini), directory
     )
 
 

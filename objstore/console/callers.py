@@ -24,7 +24,7 @@ _OF_THE_REQUEST = ("HTTP_X_AUTH_TOKEN", "REMOTE_ADDR", "wsgi.url_scheme", "wsgi.
 
 
 @dataclass(frozen=True, slots=True)
-class Caller:
+class ConsoleUser:
     """The result of authenticating a request.
 
     status: OK, UNAUTHORIZED if there is no valid token, or the status of a filter that currently cannot decide.
@@ -36,7 +36,7 @@ class Caller:
     name: str = ""
 
 
-class Callers:
+class ConsoleAuthenticator:
     """The proxy's auth filters. `have_keys` is true if users can log in at the proxy with a user name and key."""
 
     def __init__(self, proxy: IniFile) -> None:
@@ -45,7 +45,7 @@ class Callers:
         self.have_keys = not _WITH_KEYS.isdisjoint(map(canonical, names))
         self._pipeline: WSGIApp = load_filters(proxy, names, _passed)
 
-    def who(self, environ: Environ) -> Caller:
+    def who(self, environ: Environ) -> ConsoleUser:
         """Authenticates a request to the console without modifying its environ."""
         subrequest = {key: environ[key] for key in _OF_THE_REQUEST if key in environ}
         subrequest |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": ""}
@@ -57,9 +57,9 @@ class Callers:
         for _ in self._pipeline(subrequest, start_response):
             pass
         if statuses != [HTTPStatus.OK]:
-            return Caller(statuses[0])
+            return ConsoleUser(statuses[0])
         name = _name(subrequest)
-        return Caller(HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED, bool(subrequest.get(RESELLER)), name)
+        return ConsoleUser(HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED, bool(subrequest.get(RESELLER)), name)
 
 
 def _name(environ: Environ) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind
+from objstore.config.settings import SettingType
 from objstore.core.errors import BadRequest
 
 _HOST = re.compile(r"(?P<name>[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252})|\[[0-9A-Fa-f:.]{2,45}\])(?::[0-9]{1,5})?")
@@ -22,7 +22,7 @@ class Endpoint:
     scheme: str
     port: int
 
-    def seen_from(self, host: str) -> str:
+    def url_for_host(self, host: str) -> str:
         """Returns the API's URL, without a path, for a page that was requested with this Host header. Raises
         BadRequest."""
         if self.configured:
@@ -39,4 +39,4 @@ def _url(text: str) -> str:
     return text.rstrip("/")
 
 
-url = Kind(_url, "an http:// or https:// URL with a host and an optional port")
+url = SettingType(_url, "an http:// or https:// URL with a host and an optional port")

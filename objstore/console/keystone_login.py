@@ -6,12 +6,12 @@ from collections.abc import Mapping
 from urllib.parse import urlsplit
 
 from objstore.client.errors import ClientError
-from objstore.client.login import Answer, KeystoneV3
+from objstore.client.login import ApiResponse, KeystoneV3
 from objstore.cluster.strict_json import Fields
 from objstore.config.inifile import IniFile
 from objstore.config.report import pipeline, section_of
-from objstore.console.api.request import Refused
-from objstore.http.client.external import Outgoing, ServiceError
+from objstore.console.api.request import ConsoleRefused
+from objstore.http.client.external import ServiceClient, ServiceError
 from objstore.http.status import HTTPStatus
 from objstore.middleware.auth.keystone.authtoken_settings import AuthtokenSettings
 from objstore.middleware.pipeline import canonical
@@ -23,7 +23,7 @@ _DEFAULT_DOMAIN = {"id": "default"}
 class KeystoneLogin:
     """A client of the Keystone at `auth_url`. `outgoing` is used only from green threads."""
 
-    def __init__(self, auth_url: str, outgoing: Outgoing) -> None:
+    def __init__(self, auth_url: str, outgoing: ServiceClient) -> None:
         self._auth_url = auth_url
         self._outgoing = outgoing
 
@@ -36,7 +36,7 @@ class KeystoneLogin:
             return None
         settings, _ = AuthtokenSettings.from_pairs(ini.pairs(section), ignore=frozenset({"use", *ini.defaults}))
         trust, connect_s, whole_s = settings.trust, settings.http_connect_timeout, settings.http_request_timeout
-        return cls(settings.auth_url, Outgoing(trust=trust, connect_timeout_s=connect_s, timeout_s=whole_s))
+        return cls(settings.auth_url, ServiceClient(trust=trust, connect_timeout_s=connect_s, timeout_s=whole_s))
 
     def log_in(self, fields: Fields) -> Mapping[str, str]:
         """Logs a user in, and returns the `token` and the account's `path` in the Swift API.
@@ -53,8 +53,8 @@ class KeystoneLogin:
         try:
             response = self._outgoing.request(request.method, request.url, request.headers.items(), request.body)
             if response.status == HTTPStatus.UNAUTHORIZED:
-                raise Refused(response.status, "Incorrect user, password or project.")
-            storage = login.storage(Answer(response.status, response.headers, response.body))
+                raise ConsoleRefused(response.status, "Incorrect user, password or project.")
+            storage = login.storage(ApiResponse(response.status, response.headers, response.body))
         except (ServiceError, ClientError) as error:
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
+            raise ConsoleRefused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
         return {"token": storage.token, "path": urlsplit(storage.url).path}

@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from importlib import resources
 
-from objstore.core.http.conditional import Conditions, Verdict
+from objstore.core.http.conditional import Conditions, PreconditionResult
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -73,7 +73,7 @@ class PageFiles:
             "cross-origin-resource-policy": "same-origin",
         }
         conditions = Conditions.of(request.header)
-        if conditions is not None and conditions.verdict(file.etag, None) is Verdict.NOT_MODIFIED:
+        if conditions is not None and conditions.verdict(file.etag, None) is PreconditionResult.NOT_MODIFIED:
             return Response(HTTPStatus.NOT_MODIFIED, headers)
         if _accepts_gzip(request.header("accept-encoding", "") or ""):
             return Response(HTTPStatus.OK, {**headers, "content-encoding": "gzip"}, file.packed)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath, quoted, text_of
-from objstore.db.container.broker import ContainerInfo
+from objstore.db.container.broker import ContainerStat
 from objstore.db.container.shards import is_root
 from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
@@ -23,7 +23,7 @@ from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime import green
 from objstore.wire import update_targets
 from objstore.wire.account_update import OVERRIDE_DELETED, AccountUpdate
-from objstore.wire.update_targets import Target
+from objstore.wire.update_targets import UpdateTarget
 
 WAIT_MAX_S = 0.5
 """The longest time that a container request waits for an account server, regardless of node_timeout.
@@ -31,7 +31,7 @@ WAIT_MAX_S = 0.5
 The updater repairs a missed update.
 """
 
-Send = Callable[[Target, str, list[tuple[str, str]], float], int]
+Send = Callable[[UpdateTarget, str, list[tuple[str, str]], float], int]
 """Sends a PUT and returns its status, given (server, request target, headers, timeout in seconds). Raises PeerError."""
 
 
@@ -59,16 +59,16 @@ class AccountUpdates:
         self._failing: set[tuple[str, int]] = set()
 
     def send(
-        self, request: Request, path: BackendPath, nodes: Sequence[Target], info: ContainerInfo
+        self, request: Request, path: BackendPath, nodes: Sequence[UpdateTarget], info: ContainerStat
     ) -> list[int | None]:
         """Calls report() with the headers of the request that caused the update."""
         return self.report(nodes, path, info, _request_headers(request))
 
     def report(
         self,
-        nodes: Sequence[Target],
+        nodes: Sequence[UpdateTarget],
         path: BackendPath,
-        info: ContainerInfo,
+        info: ContainerStat,
         more_headers: Sequence[tuple[str, str]],
     ) -> list[int | None]:
         """Returns the status from each account server, or None for one that did not respond or was skipped."""
@@ -85,7 +85,7 @@ class AccountUpdates:
         ]
         return [None if task is None else task.join() for task in tasks]
 
-    def _report(self, node: Target, target: str, headers: list[tuple[str, str]]) -> int | None:
+    def _report(self, node: UpdateTarget, target: str, headers: list[tuple[str, str]]) -> int | None:
         try:
             status = self._send(node, target, headers, self._timeout_s)
         except (PeerError, OSError) as error:
@@ -100,7 +100,7 @@ class AccountUpdates:
             self._failing.discard(node.address)
         return status
 
-    def _note_failure(self, node: Target, reason: str) -> None:
+    def _note_failure(self, node: UpdateTarget, reason: str) -> None:
         if node.address not in self._failing:
             self._failing.add(node.address)
             where = f"account_server={node.host}:{node.port} device={node.device!r}"
@@ -117,12 +117,12 @@ def is_unacknowledged(status: int | None) -> bool:
     return status is None or status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
-def account_nodes(request: Request) -> Sequence[Target]:
+def account_nodes(request: Request) -> Sequence[UpdateTarget]:
     """Returns the account servers that a request names as its update targets. Raises BadRequest."""
     return update_targets.decode(update_targets.ACCOUNT, request.header)
 
 
-def update_of(info: ContainerInfo) -> AccountUpdate:
+def update_of(info: ContainerStat) -> AccountUpdate:
     """Returns the values that a container reports to its account."""
     # A shard reports zero counts, because its root reports them.
     counts = (info.object_count, info.bytes_used) if is_root(info) else (0, 0)

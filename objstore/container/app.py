@@ -13,27 +13,27 @@ from objstore.config.settings import reads
 from objstore.config.sync_realms import LiveRealms
 from objstore.container.account_update import AccountUpdates, Send
 from objstore.container.handlers import put, read, replicate, rows, shards
-from objstore.container.reporter import Reports
+from objstore.container.reporter import CountReporter
 from objstore.container.service import ContainerService
 from objstore.container.settings import ContainerServerSettings
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.db.container.broker import KIND
-from objstore.dbserver.server import DatabaseNode
+from objstore.dbserver.server import DatabaseServer
 from objstore.http.client.api import ConnectionPool, request
 from objstore.http.wsgi.dispatch import BackendApp, Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.replication.databases.read_repair import DatabaseLevels
+from objstore.replication.databases.read_repair import DatabaseRepairHandlers
 from objstore.ring import local
 from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 from objstore.wire import shard_range
-from objstore.wire.update_targets import Target, targets_of
+from objstore.wire.update_targets import UpdateTarget, targets_of
 
 logger = logging.getLogger("objstore.container")
 
@@ -46,7 +46,7 @@ def make_app(
     clock: Clock,
     *,
     send: Send | None = None,
-    account_nodes: Callable[[str], Sequence[Target]] | None = None,
+    account_nodes: Callable[[str], Sequence[UpdateTarget]] | None = None,
     is_handoff: Callable[[str, int], bool] = lambda device, partition: False,
     unresponsive: UnresponsiveServers | None = None,
     shards: ShardUpkeep | None = None,
@@ -67,12 +67,12 @@ def make_app(
         is_strong=cluster.is_strong,
     )
     service = ContainerService(
-        node=DatabaseNode.of(KIND, settings, cluster, clock, logger),
+        node=DatabaseServer.of(KIND, settings, cluster, clock, logger),
         settings=settings,
         account_updates=updates,
         realms=LiveRealms(cluster.swift_dir, clock.monotonic),
         reports=account_nodes
-        and Reports(
+        and CountReporter(
             updates,
             account_nodes,
             interval_s=settings.report_interval,
@@ -89,7 +89,7 @@ def make_app(
         "PUT": partial(_put, service),
         "UPDATE": partial(rows.update, service),
     }
-    repair = DatabaseLevels.of(service.node)
+    repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
     return service.node.app(handlers, replicating, repair.handlers)
 
@@ -109,10 +109,10 @@ def app_factory(global_conf: dict[str, str], **local_conf: str) -> BackendApp:
     return make_app(settings, cluster, clock, account_nodes=accounts, is_handoff=is_handoff, shards=shards)
 
 
-def _account_nodes(cluster: Cluster) -> Callable[[str], Sequence[Target]]:
+def _account_nodes(cluster: Cluster) -> Callable[[str], Sequence[UpdateTarget]]:
     ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")
 
-    def nodes(account: str) -> Sequence[Target]:
+    def nodes(account: str) -> Sequence[UpdateTarget]:
         current = ring.current
         partition = current.partition(cluster.secrets.digest(account))
         return targets_of(current.primaries(partition), partition)
@@ -139,7 +139,7 @@ def _put(service: ContainerService, request: Request) -> Response:
     path = request.backend_path(4, 5)
     if path.obj is not None:
         return rows.put_row(service, request, path)
-    service.node.check_room(path)
+    service.node.check_free_space(path)
     if shard_range.is_report(request.header):
         return shards.put_shard_ranges(service, request, path)
     return put.put_container(service, request, path)
@@ -156,8 +156,8 @@ def _sender(connect_timeout_s: float) -> Send:
     """Returns a Send function with its own connection pool, which is filled after the fork."""
     pool = ConnectionPool()
 
-    def send(node: Target, target: str, headers: list[tuple[str, str]], timeout_s: float) -> int:
-        framed = [("Host", shown((node.host, node.port))), *headers, ("Content-Length", "0")]
+    def send(node: UpdateTarget, target: str, headers: list[tuple[str, str]], timeout_s: float) -> int:
+        framed = [("Host", format_address((node.host, node.port))), *headers, ("Content-Length", "0")]
         head, _ = request(
             pool,
             node.host,

@@ -17,10 +17,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from objstore.db.container.broker import ContainerInfo
+from objstore.db.container.broker import ContainerStat
 
 
-class Facts(NamedTuple):
+class ReportState(NamedTuple):
     """The values of a report, which are the arguments of ContainerBroker.reported()."""
 
     put_timestamp: str
@@ -29,17 +29,17 @@ class Facts(NamedTuple):
     bytes_used: int
 
 
-IN_DOUBT = Facts("0", "0", 0, 0)
+IN_DOUBT = ReportState("0", "0", 0, 0)
 """A state that no existing container has, so a report stays due until all replicas have acknowledged one."""
 
 
-def facts(info: ContainerInfo) -> Facts:
+def current_state(info: ContainerStat) -> ReportState:
     """Returns the values that the container would report now."""
-    return Facts(info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used)
+    return ReportState(info.put_timestamp, info.delete_timestamp, info.object_count, info.bytes_used)
 
 
-def reported(info: ContainerInfo) -> Facts:
-    return Facts(
+def reported(info: ContainerStat) -> ReportState:
+    return ReportState(
         info.reported_put_timestamp,
         info.reported_delete_timestamp,
         info.reported_object_count,
@@ -47,11 +47,11 @@ def reported(info: ContainerInfo) -> Facts:
     )
 
 
-def needs_report(info: ContainerInfo) -> bool:
-    return facts(info) != reported(info)
+def needs_report(info: ContainerStat) -> bool:
+    return current_state(info) != reported(info)
 
 
-def is_in_doubt(info: ContainerInfo) -> bool:
+def is_in_doubt(info: ContainerStat) -> bool:
     return reported(info) == IN_DOUBT
 
 

@@ -15,7 +15,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from objstore.container.account_update import AccountUpdates
-from objstore.container.report_state import IN_DOUBT, facts, is_acknowledged_by_all, is_in_doubt, needs_report
+from objstore.container.report_state import IN_DOUBT, current_state, is_acknowledged_by_all, is_in_doubt, needs_report
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.http.headers import title
 from objstore.core.names import BackendPath
@@ -23,13 +23,13 @@ from objstore.db.container.broker import ContainerBroker
 from objstore.http.status import is_success
 from objstore.runtime import green
 from objstore.wire.account_update import OVERRIDE_DELETED
-from objstore.wire.update_targets import Target
+from objstore.wire.update_targets import UpdateTarget
 
 NOTED_MAX = 10_000
 """The number of containers that are recorded between two rounds. The updater finds any further ones."""
 
 
-class Reports:
+class CountReporter:
     """The periodic reporter of one process.
 
     nodes_of: Returns the servers of an account.
@@ -41,7 +41,7 @@ class Reports:
     def __init__(
         self,
         updates: AccountUpdates,
-        nodes_of: Callable[[str], Sequence[Target]],
+        nodes_of: Callable[[str], Sequence[UpdateTarget]],
         *,
         interval_s: float,
         logger: logging.Logger,
@@ -80,7 +80,7 @@ class Reports:
             if not is_in_doubt(info):
                 broker.reported(*IN_DOUBT)
             return False
-        broker.reported(*facts(info))
+        broker.reported(*current_state(info))
         return True
 
     def _run(self) -> None:

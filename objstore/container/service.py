@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from objstore.config.sync_realms import LiveRealms
 from objstore.container.account_update import AccountUpdates, is_unacknowledged
-from objstore.container.reporter import Reports
+from objstore.container.reporter import CountReporter
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.errors import BadRequest
 from objstore.core.http import metadata_headers
@@ -15,12 +15,12 @@ from objstore.core.names import SHARDS_PREFIX, BackendPath
 from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerBroker, ContainerInfo
-from objstore.dbserver.server import DatabaseNode
+from objstore.db.container.broker import ContainerBroker, ContainerStat
+from objstore.dbserver.server import DatabaseServer
 from objstore.http.wsgi.request import Request
 from objstore.wire.container_change import may_create
 from objstore.wire.request import POLICY_INDEX
-from objstore.wire.update_targets import Target
+from objstore.wire.update_targets import UpdateTarget
 
 META_PREFIX = "x-container-meta-"
 SYSMETA_PREFIX = "x-container-sysmeta-"
@@ -31,11 +31,11 @@ _KEPT_NAMES = ("x-container-read", "x-container-write", "x-container-sync-key", 
 
 @dataclass(frozen=True, slots=True)
 class ContainerService:
-    node: DatabaseNode
+    node: DatabaseServer
     settings: ContainerServerSettings
     account_updates: AccountUpdates
     realms: LiveRealms
-    reports: Reports | None
+    reports: CountReporter | None
     """If this is None, only the updater reports changed counts to accounts."""
 
     def broker(self, path: BackendPath) -> ContainerBroker:
@@ -52,9 +52,9 @@ class ContainerService:
         self,
         request: Request,
         path: BackendPath,
-        nodes: Sequence[Target],
+        nodes: Sequence[UpdateTarget],
         broker: ContainerBroker,
-        info: ContainerInfo,
+        info: ContainerStat,
     ) -> list[int | None]:
         """Reports a container to its account, and returns the status from each account server."""
         statuses = self.account_updates.send(request, path, nodes, info)
@@ -101,4 +101,4 @@ class ContainerService:
                 if name == _SYNC_TO:
                     self.realms.current.address(value, self.settings.allowed_sync_hosts)
                 items.update(metadata_headers.stored([(name, value)], (name[:-1],)))
-        return meta.stamped(items.items(), timestamp)
+        return meta.with_timestamp(items.items(), timestamp)

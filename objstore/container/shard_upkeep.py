@@ -22,7 +22,7 @@ from typing import Any
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.db.container import shards
-from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerInfo
+from objstore.db.container.broker import SHARDED, ContainerBroker, ContainerStat
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import outbound
 from objstore.http.status import HTTPStatus, is_success
@@ -31,12 +31,12 @@ from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock
 from objstore.wire import shard_range
 from objstore.wire.request import of_policy
-from objstore.wire.shard_range import State
+from objstore.wire.shard_range import ShardState
 
 ROWS_PER_BATCH = 500
 BATCHES_MAX = 100
 """The number of batches of one container in one pass. The remaining rows wait for the next pass."""
-_REPORTING = frozenset({State.CREATED, State.CLEAVED, State.ACTIVE})
+_REPORTING = frozenset({ShardState.CREATED, ShardState.CLEAVED, ShardState.ACTIVE})
 """A shard in any other state is being split or shrunk, and the sharder reports it together with its successors."""
 _log = logging.getLogger("objstore.container")
 
@@ -52,7 +52,7 @@ class ShardUpkeep:
     secrets: HashSecrets
     clock: Clock
 
-    def report_counts(self, broker: ContainerBroker, info: ContainerInfo) -> bool:
+    def report_counts(self, broker: ContainerBroker, info: ContainerStat) -> bool:
         """Reports a shard's counts to all replicas of its root. Returns False if the report has to be repeated."""
         root = shards.root_of(info)
         if root == info.path or root.count("/") != 1 or not shard_range.may_hold_rows(info.path, root):

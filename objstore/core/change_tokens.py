@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-STAMP_BYTES = 16
-UNSETTLED = bytes(STAMP_BYTES)
+TOKEN_BYTES = 16
+UNSTABLE = bytes(TOKEN_BYTES)
 """The token of data that has just changed, or whose state is unknown. is_same() never matches it, even with itself."""
 
 
 def is_same(stamp: bytes, before: bytes) -> bool:
-    return stamp == before != UNSETTLED
+    return stamp == before != UNSTABLE

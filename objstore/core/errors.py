@@ -26,7 +26,7 @@ __all__ = [
     "NotFound",
     "Promised",
     "UnknownPolicy",
-    "WrongBody",
+    "EtagMismatch",
 ]
 
 
@@ -52,7 +52,7 @@ class BodyTooLarge(DomainError):
         self.limit_bytes = limit_bytes
 
 
-class WrongBody(DomainError):
+class EtagMismatch(DomainError):
     """A complete body does not match the ETag that the client sent."""
 
     def __init__(self, stated_etag: str, etag: str) -> None:

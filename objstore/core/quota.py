@@ -34,7 +34,7 @@ def limit_of(metadata: Mapping[str, str], name: str) -> int | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Usage:
+class QuotaUsage:
     """The bytes and objects that an upload adds or frees."""
 
     size_bytes: int = 0
@@ -46,7 +46,7 @@ Quotas = tuple[tuple[int | None, int], ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class QuotaAllowance:
     """The bytes and objects that the quotas still allow.
 
     freed: The usage that an upload replaces.
@@ -55,7 +55,7 @@ class Room:
 
     of_bytes: Quotas = ()
     of_count: Quotas = ()
-    freed: Usage = Usage()
+    freed: QuotaUsage = QuotaUsage()
     names: tuple[str, ...] = ()
 
     @property
@@ -71,11 +71,11 @@ class Room:
     def is_limited(self) -> bool:
         return self.size_bytes is not None or self.count is not None
 
-    def takes(self, usage: Usage) -> bool:
+    def takes(self, usage: QuotaUsage) -> bool:
         size_bytes, count = self.size_bytes, self.count
         return (size_bytes is None or usage.size_bytes <= size_bytes) and (count is None or usage.count <= count)
 
-    def refusal(self, usage: Usage) -> str:
+    def refusal(self, usage: QuotaUsage) -> str:
         """Returns the message for an upload that does not fit. It names each exceeded quota and its usage."""
         sentences = [EXCEEDED]
         for unit, quotas, needed, freed in (
@@ -87,11 +87,11 @@ class Room:
                     sentences.append(f"The {name} is {limit} {unit}{'' if limit == 1 else 's'}, with {used} in use.")
         return " ".join(sentences)
 
-    def after(self, freed: Usage) -> Room:
+    def after(self, freed: QuotaUsage) -> QuotaAllowance:
         return replace(self, freed=freed)
 
 
-NO_QUOTA = Room()
+NO_QUOTA = QuotaAllowance()
 
 
 def _left(quotas: Quotas, freed: int) -> int | None:

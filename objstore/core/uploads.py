@@ -41,7 +41,7 @@ PARTS_PREFIX, _MANIFEST = f"{RESERVED}part{RESERVED}", "m"
 _is_id = re.compile(r"[0-9a-f]{32}").fullmatch
 
 
-class State(Enum):
+class UploadState(Enum):
     OPEN = "open"
     DONE = "done"
 
@@ -59,7 +59,7 @@ def bucket_of(container: str) -> str | None:
     return container.removeprefix(_HIDDEN) if container.startswith(_HIDDEN) else None
 
 
-def is_behind_a_bucket(path: str) -> bool:
+def is_upload_path(path: str) -> bool:
     """Returns whether a path, as text or as a WSGI string, refers to the hidden container of a bucket's uploads."""
     return f"/{_HIDDEN}" in path
 
@@ -78,13 +78,13 @@ def began(upload: str) -> Timestamp:
     return Timestamp(int(upload[:16], 16))
 
 
-def upload_name(state: State, key: str, upload: str) -> str:
+def upload_name(state: UploadState, key: str, upload: str) -> str:
     return f"{state.prefix}{key}{RESERVED}{upload}"
 
 
-def parse_upload(name: str) -> tuple[State, str, str] | None:
+def parse_upload(name: str) -> tuple[UploadState, str, str] | None:
     """Parses the name of an upload into (state, key, id). Returns None for any other name."""
-    for state in State:
+    for state in UploadState:
         if name.startswith(state.prefix):
             key, separator, upload = name[len(state.prefix) :].rpartition(RESERVED)
             return (state, key, upload) if separator and is_id(upload) else None
@@ -104,7 +104,7 @@ def manifest_name(upload: str, first: int) -> str:
     return f"{parts_prefix(upload)}{_MANIFEST}{first:05d}"
 
 
-def again_name(upload: str, hundred: int | None = None) -> str:
+def replaced_marker_name(upload: str, hundred: int | None = None) -> str:
     """Returns the name of the empty object which records that a part of the upload may have been replaced.
 
     hundred: Selects the marker for the parts from 100 * hundred to 100 * hundred + 99.

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections import deque
 from typing import Generic, TypeVar
 
-from objstore.daemon.pass_ import Job
+from objstore.daemon.pass_ import PassJob
 from objstore.runtime.green import Semaphore
 
-J = TypeVar("J", bound=Job)
+J = TypeVar("J", bound=PassJob)
 
 
 class Backlog(Generic[J]):

@@ -28,7 +28,7 @@ class PipelineOf(Protocol):
 
 
 @dataclass(frozen=True)
-class Surroundings(Generic[S]):
+class DaemonContext(Generic[S]):
     """The dependencies of a daemon.
 
     name: The daemon's name.

@@ -15,15 +15,15 @@ from dataclasses import dataclass, field
 from objstore.config.settings import decimal, setting
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
 from objstore.daemon.interleave import interleaved
-from objstore.daemon.pace import Pace
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
-from objstore.daemon.settings import LEISURELY, DaemonSettings, Rate
+from objstore.daemon.settings import LOW_CPU_SETTINGS, DaemonSettings, Rate
 from objstore.db import on_disk
 from objstore.db.connection import Busy
 from objstore.db.database import Database, Databases, MissingStat
 from objstore.db.location import Location
-from objstore.db.maintenance.audit import Finding, audit, miscount, recount, reindex
+from objstore.db.maintenance.audit import DatabaseAuditResult, audit, miscount, recount, reindex
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.files.quarantine import quarantined
@@ -34,7 +34,7 @@ after a large database."""
 
 
 @dataclass(frozen=True, slots=True)
-class AuditJob(Job):
+class DatabaseAuditJob(PassJob):
     """The audit of one database.
 
     location: None if the drive cannot be read. `reason` then holds the error.
@@ -52,10 +52,10 @@ class DatabaseAuditor:
     databases: Databases
     devices: Devices
     logger: logging.Logger
-    pace: Pace = field(default_factory=lambda: Pace(READING_SHARE))
+    pace: Pacer = field(default_factory=lambda: Pacer(READING_SHARE))
     _set_aside: int = field(default=0, init=False)
 
-    def jobs(self, scope: Scope) -> Iterator[AuditJob]:
+    def jobs(self, scope: PassScope) -> Iterator[DatabaseAuditJob]:
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
         yield from interleaved(self._jobs_of(name, scope) for name in names)
         # Count last, so that the number includes most of what this pass has quarantined.
@@ -67,18 +67,18 @@ class DatabaseAuditor:
         except (OSError, DeviceUnavailable):
             return 0
 
-    def _jobs_of(self, device: str, scope: Scope) -> Iterator[AuditJob]:
+    def _jobs_of(self, device: str, scope: PassScope) -> Iterator[DatabaseAuditJob]:
         datadir = self.databases.kind.datadir
         try:
             path = self.devices.path(device)
             for partition in on_disk.partitions(path, datadir):
                 if scope.has_partition(partition):
                     for location in on_disk.locations(path, datadir, partition):
-                        yield AuditJob(f"{device}/{datadir}/{partition}/{location.hash}", device, location)
+                        yield DatabaseAuditJob(f"{device}/{datadir}/{partition}/{location.hash}", device, location)
         except (OSError, DeviceUnavailable) as error:
-            yield AuditJob(f"{device}/{datadir}", device, None, str(error))
+            yield DatabaseAuditJob(f"{device}/{datadir}", device, None, str(error))
 
-    def run(self, job: AuditJob) -> Counts:
+    def run(self, job: DatabaseAuditJob) -> Counts:
         if job.location is None:
             self.logger.error("device=%s problem=%r: cannot read the drive's databases", job.device, job.reason)
             return {FAILURES: 1}
@@ -114,7 +114,7 @@ class DatabaseAuditor:
                 return self._recount(database, path, found.miscount)
         return {"passed": 1}
 
-    def _inspect(self, path: str, location: Location) -> Finding:
+    def _inspect(self, path: str, location: Location) -> DatabaseAuditResult:
         green.sleep(self.pace.wait_s(green.monotonic()))
         started = green.monotonic()
         found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
@@ -161,7 +161,7 @@ class DatabaseAuditor:
 class AccountAuditorSettings(DaemonSettings):
     """Checks account databases and quarantines corrupt ones."""
 
-    OF_ONE_MACHINE = LEISURELY
+    OF_ONE_MACHINE = LOW_CPU_SETTINGS
 
     interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
     accounts_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")
@@ -175,7 +175,7 @@ class AccountAuditorSettings(DaemonSettings):
 class ContainerAuditorSettings(DaemonSettings):
     """Checks container databases and quarantines corrupt ones."""
 
-    OF_ONE_MACHINE = LEISURELY
+    OF_ONE_MACHINE = LOW_CPU_SETTINGS
 
     interval: float = setting("1800", decimal(0), "Seconds from the start of one pass to the start of the next.")
     containers_per_second: float = setting("200", decimal(0), "Maximum databases read per second. 0 means no limit.")

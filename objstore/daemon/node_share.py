@@ -18,14 +18,14 @@ from objstore.ring.model import Ring
 from objstore.runtime.net.interfaces import local_addresses
 
 TAKEOVER_S = 300.0
-REMEMBERED_S = 10.0
+REACHABILITY_CACHE_S = 10.0
 """The time for which a node's reachability is cached."""
 CONNECT_TIMEOUT_S = 1.0
 
 Address = tuple[str, int]
 
 
-def those_before(key: str, me: str, members: Collection[str]) -> list[str]:
+def predecessors(key: str, me: str, members: Collection[str]) -> list[str]:
     """Returns the members that precede `me` for a work item, in order.
 
     A node that is not a member has no predecessors. It was started outside the cluster on purpose, and does all the
@@ -58,7 +58,7 @@ def member(ip: str, port: int) -> str:
     return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
-def myself(members: Iterable[str], addresses: Collection[str], port: int) -> str:
+def own_member(members: Iterable[str], addresses: Collection[str], port: int) -> str:
     """Returns the member that is this node, or "" if that cannot be determined.
 
     That is the member with one of the node's addresses and its port, or else the only member at the node's addresses.
@@ -68,7 +68,7 @@ def myself(members: Iterable[str], addresses: Collection[str], port: int) -> str
     return mine[0] if mine else here[0] if len(here) == 1 else ""
 
 
-class Shares:
+class NodeShares:
     """The position of the server at `address` among the ring's current nodes, for each work item.
 
     rank() returns the number of nodes that precede this one, or 0 if none of them is reachable.
@@ -95,14 +95,14 @@ class Shares:
     def rank(self, key: str) -> int:
         members = members_of(self._ring())
         own, others = self._addresses
-        me = myself(members, own, self._port) or myself(members, others, self._port)
-        before = those_before(key, me, members)
+        me = own_member(members, own, self._port) or own_member(members, others, self._port)
+        before = predecessors(key, me, members)
         return len(before) if any(map(self._is_reachable, before)) else 0
 
     def _is_reachable(self, name: str) -> bool:
         now = self._monotonic()
         at, is_reachable = self._seen.get(name, (float("-inf"), False))
-        if now - at > REMEMBERED_S:
+        if now - at > REACHABILITY_CACHE_S:
             ip, _, port = name.rpartition(":")
             is_reachable = self._can_reach(ip.strip("[]"), int(port))
             self._seen[name] = now, is_reachable

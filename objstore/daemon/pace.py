@@ -10,7 +10,7 @@ BURST_S = 0.5
 """The time for which unused allowance is saved. A burst after a pause is limited to this many seconds' worth."""
 
 
-class Pace:
+class Pacer:
     """A rate limiter. It is not thread-safe.
 
     per_second: The allowed rate. 0 means no limit.

@@ -29,7 +29,7 @@ FAILURES = "failures"
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class PassScope:
     """The part of a node's data that a pass covers, from the options --devices, --partitions and --policies.
 
     A field that is None means no restriction.
@@ -61,11 +61,11 @@ class Scope:
         return self.policies is None or policy_index in self.policies
 
 
-EVERYTHING = Scope()
+EVERYTHING = PassScope()
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
+class PassJob:
     """One unit of a pass's work. Passes subclass it to add their own fields.
 
     key: An identifier that is unique within the pass, such as "sdb1/objects-1/1723". It appears in logs and progress
@@ -77,8 +77,8 @@ class Job:
     device: str
 
 
-J = TypeVar("J", bound=Job)
-FoundJob = TypeVar("FoundJob", bound=Job, covariant=True)
+J = TypeVar("J", bound=PassJob)
+FoundJob = TypeVar("FoundJob", bound=PassJob, covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +104,7 @@ class Pass(Protocol[J]):
 
     name: str
 
-    def jobs(self, scope: Scope) -> Iterator[J]:
+    def jobs(self, scope: PassScope) -> Iterator[J]:
         """Yields all current jobs, the most urgent first."""
         ...
 
@@ -121,7 +121,7 @@ class Pass(Protocol[J]):
 
 
 @runtime_checkable
-class Finding(Protocol[FoundJob]):
+class MultiStagePass(Protocol[FoundJob]):
     """A Pass whose jobs can produce further jobs, as a comparison of replicas does."""
 
     def further_jobs(self) -> Iterator[FoundJob]:

@@ -40,19 +40,19 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.daemon import recon
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.metric_names import job_metrics
-from objstore.daemon.pace import Pace
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, Finding, Job, Pass, PassReport, Scope
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, MultiStagePass, Pass, PassJob, PassReport, PassScope
 from objstore.daemon.settings import Rate, kind_of
 from objstore.daemon.totals import Totals
-from objstore.daemon.worker_share import WorkerShare, forgotten, merged_report
+from objstore.daemon.worker_share import WorkerShare, cleared_entries, merged_report
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.runtime.disk.drive_health import DRIVES, Drive
+from objstore.runtime.disk.drive_health import DRIVES, DriveBreaker
 from objstore.runtime.telemetry.statsd import Statsd
 
-DRAWN_AT_ONCE = 64
-DRAWN_FOR_S = 0.05
+DISCOVERY_BATCH = 64
+DISCOVERY_BATCH_S = 0.05
 """The time after which the discovery thread returns the jobs that it has found so far."""
 BACKLOG = 512
 BACK_OFF_MAX_S = 600.0
@@ -61,7 +61,7 @@ FIRST_PASS_MAX_S = 10.0
 BRIEF_S = 1.0
 PROGRESS_INTERVAL_S = 10.0
 PAUSE_MIN_S = 0.05
-TELL_AGAIN_S = 5.0
+REPORT_RETRY_S = 5.0
 """The time after which a failed write to a recon file is retried, for example if the file was locked or the disk
 full."""
 CPU_SAVED_S = 900.0
@@ -70,7 +70,7 @@ spread out."""
 STOP_GRACE_S = 0.8
 """The time that running jobs get to finish when the daemon stops. They are then killed (rule 1 in pass_.py)."""
 
-J = TypeVar("J", bound=Job)
+J = TypeVar("J", bound=PassJob)
 T = TypeVar("T")
 _EntriesOf = Callable[[Mapping[str, Any]], Mapping[str, object]]
 _log = logging.getLogger("objstore.daemon")
@@ -123,7 +123,7 @@ class Runner(Generic[J]):
         self._drives_root = drives_root
         self._outages = 0
         self._has_lost_drive = False
-        self._cpu_pace = Pace(0.0)
+        self._cpu_pace = Pacer(0.0)
         self._threads = green.ThreadPool(1)
         self._reporting = green.ThreadPool(1)
         """A separate thread, so that a pass that hangs on a drive is still reported."""
@@ -143,9 +143,9 @@ class Runner(Generic[J]):
     def name(self) -> str:
         return self._pass.name
 
-    def run_forever(self, scope: Scope = EVERYTHING) -> None:
+    def run_forever(self, scope: PassScope = EVERYTHING) -> None:
         """Runs passes until stop() is called."""
-        self._cpu_pace = Pace(self._schedule.cpu_percent / 100, CPU_SAVED_S)
+        self._cpu_pace = Pacer(self._schedule.cpu_percent / 100, CPU_SAVED_S)
         self._pause(self._uniform(0.0, min(self._schedule.interval_s, FIRST_PASS_MAX_S)))
         while not self._is_stopping:
             started = self._clock.monotonic()
@@ -161,7 +161,7 @@ class Runner(Generic[J]):
                 )
             )
 
-    def run_once(self, scope: Scope = EVERYTHING) -> PassReport:
+    def run_once(self, scope: PassScope = EVERYTHING) -> PassReport:
         """Runs one pass over the scope and returns its report. Errors of the pass and its jobs are logged, not
         raised."""
         tally = _Tally(self._clock)
@@ -199,7 +199,7 @@ class Runner(Generic[J]):
         green.sleep(0.0 if self._last is None else BRIEF_S)
         self._report_progress("running", tally)
 
-    def _narrowed(self, scope: Scope) -> Scope:
+    def _narrowed(self, scope: PassScope) -> PassScope:
         """Returns this process's share of the scope, which is empty if the drives cannot be listed."""
         if self._share is None:
             return scope
@@ -209,18 +209,18 @@ class Runner(Generic[J]):
             _log.error("daemon=%s error=%s: cannot list the drives", self.name, error)
             return replace(scope, devices=frozenset())
 
-    def _run_jobs(self, scope: Scope, tally: _Tally) -> bool:
+    def _run_jobs(self, scope: PassScope, tally: _Tally) -> bool:
         """Runs all jobs, unless the runner is stopping. Returns whether job discovery was complete."""
-        pace = Pace(self._schedule.rate.per_second)
+        pace = Pacer(self._schedule.rate.per_second)
         is_discovered = self._run_discovered(lambda: self._pass.jobs(scope), pace, tally)
-        while is_discovered and isinstance(self._pass, Finding):
+        while is_discovered and isinstance(self._pass, MultiStagePass):
             before = tally.job_count
             is_discovered = self._run_discovered(self._pass.further_jobs, pace, tally)
             if tally.job_count == before:
                 break
         return is_discovered
 
-    def _run_discovered(self, jobs: Callable[[], Iterator[J]], pace: Pace, tally: _Tally) -> bool:
+    def _run_discovered(self, jobs: Callable[[], Iterator[J]], pace: Pacer, tally: _Tally) -> bool:
         backlog: Backlog[J] = Backlog(BACKLOG)
         self._workers = [green.spawn(self._work, backlog, pace, tally) for _ in range(self._schedule.concurrency)]
         try:
@@ -290,14 +290,14 @@ class Runner(Generic[J]):
             return function()
         return unless_stalled(function, check)
 
-    def _drives(self) -> list[Drive]:
+    def _drives(self) -> list[DriveBreaker]:
         return [] if self._drives_root is None else DRIVES.under(self._drives_root)
 
     @property
     def _lacks_drive(self) -> bool:
         return any(drive.problem for drive in self._drives())
 
-    def _work(self, backlog: Backlog[J], pace: Pace, tally: _Tally) -> None:
+    def _work(self, backlog: Backlog[J], pace: Pacer, tally: _Tally) -> None:
         while (job := backlog.take()) is not None:
             for each in (self._cpu_pace, pace):
                 self._throttle(each)
@@ -332,7 +332,7 @@ class Runner(Generic[J]):
         finally:
             self._busy -= 1
 
-    def _throttle(self, pace: Pace) -> None:
+    def _throttle(self, pace: Pacer) -> None:
         while not self._is_stopping and (seconds := pace.wait_s(self._clock.monotonic())) > 0:
             green.sleep(min(seconds, 1.0))
 
@@ -344,7 +344,7 @@ class Runner(Generic[J]):
 
     def _pause(self, seconds: float) -> None:
         while not self._is_stopping and seconds > 0:
-            step_s = min(seconds, TELL_AGAIN_S) if self._unreported else seconds
+            step_s = min(seconds, REPORT_RETRY_S) if self._unreported else seconds
             self._wake = green.Future()
             try:
                 self._wake.wait(step_s)
@@ -354,7 +354,7 @@ class Runner(Generic[J]):
             for kind, entries_of in list(self._unreported.items()):
                 self._change(kind, entries_of)
 
-    def _ended(self, report: PassReport, scope: Scope, has_failed_wholly: bool) -> None:
+    def _ended(self, report: PassReport, scope: PassScope, has_failed_wholly: bool) -> None:
         self._pass_count += 1
         self._last = report
         self._is_last_everything = scope.is_everything
@@ -379,10 +379,12 @@ class Runner(Generic[J]):
             self._change(kind_of(self.name), lambda known: self._reported(known, scope, entries))
         self._report_progress("waiting", None)
 
-    def _reported(self, known: Mapping[str, Any], scope: Scope, entries: Mapping[str, object]) -> Mapping[str, object]:
+    def _reported(
+        self, known: Mapping[str, Any], scope: PassScope, entries: Mapping[str, object]
+    ) -> Mapping[str, object]:
         """Returns the entries to merge into the server type's recon file, whose current content is `known`."""
         if self._share is None:
-            return {**entries, **forgotten(self.name)}
+            return {**entries, **cleared_entries(self.name)}
         return merged_report(known, self.name, self._share, scope.devices or (), entries)
 
     def _report_progress(self, state: str, tally: _Tally | None) -> None:
@@ -507,9 +509,9 @@ def _next_batch(found: Iterator[J], monotonic: Callable[[], float]) -> tuple[lis
     returned.
     """
     batch: list[J] = []
-    until = monotonic() + DRAWN_FOR_S
+    until = monotonic() + DISCOVERY_BATCH_S
     try:
-        while len(batch) < DRAWN_AT_ONCE and monotonic() <= until:
+        while len(batch) < DISCOVERY_BATCH and monotonic() <= until:
             batch.append(next(found))
     except Exception as end:  # _discover() handles every exception.
         return batch, end

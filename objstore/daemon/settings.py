@@ -32,7 +32,7 @@ class Rate:
     of: str = ""
 
 
-LEISURELY = {"cpu_percent": "0.02"}
+LOW_CPU_SETTINGS = {"cpu_percent": "0.02"}
 """The value of OF_ONE_MACHINE for auditors, which would otherwise never pause on a node with much data."""
 
 

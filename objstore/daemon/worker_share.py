@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from objstore.daemon.pass_ import Scope
+from objstore.daemon.pass_ import PassScope
 
 PER_DISK = {"object-replicator": "object_replication_per_disk"}
 """The keys under which recon tools expect the report for each drive."""
@@ -30,13 +30,13 @@ class WorkerShare:
     count: int
     names: Callable[[], Collection[str]]
 
-    def of(self, scope: Scope) -> Scope:
+    def of(self, scope: PassScope) -> PassScope:
         """Returns this process's part of a scope. Blocks, and raises OSError if the drives cannot be listed."""
         mine = devices_of(scope, self.names())[self.index :: self.count]
         return replace(scope, devices=frozenset(mine), is_share=scope.devices is None)
 
 
-def devices_of(scope: Scope, names: Collection[str]) -> list[str]:
+def devices_of(scope: PassScope, names: Collection[str]) -> list[str]:
     """Returns the drives of a scope, in the order in which they are assigned to processes."""
     return sorted(name for name in names if scope.has_device(name))
 
@@ -95,7 +95,7 @@ def merged_report(
     return found
 
 
-def forgotten(daemon: str) -> dict[str, object]:
+def cleared_entries(daemon: str) -> dict[str, object]:
     """Returns the entries that remove the per-process reports from a recon file, for a daemon that runs as one process
     again."""
     keys = [workers_key(daemon), *([PER_DISK[daemon]] if daemon in PER_DISK else [])]

@@ -34,7 +34,7 @@ BUSY_TIMEOUT_S = 25.0
 IDLE_CONNECTIONS = 128
 """The number of idle handles that a server worker keeps open. Each uses one or two descriptors and up to CACHE_KIB."""
 
-IDLE_CONNECTIONS_OF_A_WALK = 8
+IDLE_CONNECTIONS_PER_PASS = 8
 """The same limit for a pass over all databases. A pass visits each database once, and open handles cost memory."""
 
 CACHE_KIB = 256
@@ -106,7 +106,7 @@ def connect(path: str, *, create: bool = False) -> sqlite3.Connection:
 
 
 @contextmanager
-def one_moment(connection: sqlite3.Connection) -> Iterator[None]:
+def read_transaction(connection: sqlite3.Connection) -> Iterator[None]:
     """Runs queries against one snapshot. SQLite takes its lock and checks for a journal only once for all of them."""
     connection.execute("BEGIN")
     try:
@@ -132,7 +132,7 @@ def leaves_directory_unsynced() -> bool:
         connection.close()
 
 
-def patiently(function: Callable[[], T], sleep: Callable[[float], None], timeout_s: float = BUSY_TIMEOUT_S) -> T:
+def retry_while_busy(function: Callable[[], T], sleep: Callable[[float], None], timeout_s: float = BUSY_TIMEOUT_S) -> T:
     """Calls a function again for as long as SQLite reports a lock. Raises Busy, or the function's own exception."""
     waited, attempt = 0.0, 0
     while True:
@@ -152,7 +152,7 @@ def is_busy(error: sqlite3.Error) -> bool:
     return _code(error) & 0xFF in _BUSY
 
 
-def is_unfit(error: sqlite3.Error) -> bool:
+def is_write_failure(error: sqlite3.Error) -> bool:
     """Returns whether the drive rejects writes because it is full, failing, or read-only after a failure."""
     return _code(error) in _WRITE_FAILURES
 

@@ -39,18 +39,18 @@ from objstore.db.connection import (
     is_busy,
     is_corrupt,
     is_missing,
-    is_unfit,
+    is_write_failure,
     leaves_directory_unsynced,
-    patiently,
+    retry_while_busy,
 )
-from objstore.db.kind import Kind
+from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location, device_path_of
 from objstore.db.pending import records as pending
 from objstore.db.pending.group_commit import AppendGroups
 from objstore.db.pending.tail import Tail, Tails
 from objstore.db.quarantine import quarantine
 from objstore.runtime import green
-from objstore.runtime.concurrency.keyed_lock import Gates
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
@@ -92,7 +92,12 @@ class Databases:
     """The threads, idle handles and commit groups that the databases of one kind share. Created after the fork."""
 
     def __init__(
-        self, kind: Kind, logger: logging.Logger, fs: Fs | None = None, *, idle_connections: int = IDLE_CONNECTIONS
+        self,
+        kind: DatabaseKind,
+        logger: logging.Logger,
+        fs: Fs | None = None,
+        *,
+        idle_connections: int = IDLE_CONNECTIONS,
     ) -> None:
         """`fs` performs file changes, from the event loop and from native threads. Tests pass one that fails."""
         self.kind = kind
@@ -103,8 +108,8 @@ class Databases:
         self.tails = Tails(evict=lambda tail: self.threads.release_later(tail.device_path, tail.close))
         self.appends: AppendGroups[Database] = AppendGroups(_append)
         self.threads = DeviceThreads(THREADS_PER_DEVICE)
-        self.writers = Gates()
-        self.gates = Gates()
+        self.writers = KeyedLock()
+        self.gates = KeyedLock()
         self.merging: set[str] = set()
         self.syncs_directory = leaves_directory_unsynced()
         self._known: dict[tuple[str, str, str], Database] = {}
@@ -289,7 +294,7 @@ class Database:
         """
         used = [self.location.new_path]
         try:
-            return patiently(partial(run, partial(function, used)), green.sleep, timeout_s)
+            return retry_while_busy(partial(run, partial(function, used)), green.sleep, timeout_s)
         except (sqlite3.Error, Busy, MissingStat, FileNotFoundError) as error:
             raise self._translate_error(error, used[-1]) from error
 
@@ -310,7 +315,7 @@ class Database:
                 return self.quarantine(path, str(error))
             if is_missing(error) and not self.look(_exists, path):
                 return NotFound(self.location.hash)
-            if is_unfit(error):
+            if is_write_failure(error):
                 return InsufficientStorage(self.location.device, f"{path}: {error}")
         return error
 
@@ -443,7 +448,7 @@ class Database:
             if rows:
                 kind.merge_rows(connection, rows)
             value = function(connection)
-            patiently(lambda: connection.execute("COMMIT"), time.sleep)
+            retry_while_busy(lambda: connection.execute("COMMIT"), time.sleep)
         except BaseException:
             if connection.in_transaction:
                 connection.execute("ROLLBACK")

@@ -9,7 +9,7 @@ from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class DatabaseKind:
     """One kind of database: account or container.
 
     datadir: location.ACCOUNTS or location.CONTAINERS.

@@ -44,7 +44,7 @@ def merged(current: Metadata, updates: Mapping[str, list[str]]) -> Metadata:
     return result
 
 
-def stamped(items: Iterable[tuple[str, str]], timestamp: Timestamp) -> Metadata:
+def with_timestamp(items: Iterable[tuple[str, str]], timestamp: Timestamp) -> Metadata:
     """Returns the metadata updates of one request, all with its timestamp."""
     return {name: [value, timestamp.internal] for name, value in items}
 

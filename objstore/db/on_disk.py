@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 from objstore.core.hashing import suffix_of
 from objstore.db.location import Location
-from objstore.runtime.disk.change_tokens import stamp_of
+from objstore.runtime.disk.change_tokens import change_token_of
 
 _HASH = re.compile(r"[0-9a-f]{32}")
 
@@ -23,13 +23,13 @@ def partitions(device_path: str, datadir: str) -> list[int]:
     return sorted(int(name) for name in _names(f"{device_path}/{datadir}") if _is_partition(name))
 
 
-def stamps(device_path: str, datadir: str, numbers: Iterable[int], now_s: float) -> list[bytes]:
+def change_tokens(device_path: str, datadir: str, numbers: Iterable[int], now_s: float) -> list[bytes]:
     """Returns the change token (runtime/disk/change_tokens.py) of each partition, whether or not its directory exists.
 
     A token changes with every change of a database in the partition, because each writer calls Location.note_change().
     `now_s` is the wall-clock time.
     """
-    return [stamp_of(f"{device_path}/{datadir}/{number}", now_s) for number in numbers]
+    return [change_token_of(f"{device_path}/{datadir}/{number}", now_s) for number in numbers]
 
 
 def locations(device_path: str, datadir: str, partition: int) -> Iterator[Location]:

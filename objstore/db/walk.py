@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.core.listing import Selection, after_prefix
-from objstore.db.connection import one_moment
+from objstore.db.connection import read_transaction
 
 _STEPS_MAX = 8
 """The largest number of a subdirectory's rows to skip one by one. A new query costs as much as this many rows."""
@@ -67,7 +67,7 @@ def walk(
     query = _Query(connection, f"{select} WHERE deleted = 0{where}", values, selection.reverse)
     if not delimiter:
         return query.rows(bounds, selection.limit).fetchall()
-    with one_moment(connection):
+    with read_transaction(connection):
         return _walk_tree(query, bounds, prefix, delimiter, selection)
 
 
@@ -81,7 +81,7 @@ def rows_and_tombstones(
     queries = [
         _Query(connection, f"{select} WHERE deleted = {flag}{where}", values, selection.reverse) for flag in "01"
     ]
-    with one_moment(connection):
+    with read_transaction(connection):
         return [row for query in queries for row in query.rows(bounds, selection.limit)]
 
 

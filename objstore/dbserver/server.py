@@ -14,7 +14,7 @@ from typing import Protocol
 from objstore.config.cluster import Cluster
 from objstore.consistency import leases
 from objstore.consistency.leases import Leases
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.limits import Limits
@@ -23,7 +23,7 @@ from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.database import Database, Databases
-from objstore.db.kind import Kind
+from objstore.db.kind import DatabaseKind
 from objstore.dbserver.settings import DatabaseServerSettings
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import BackendApp, Handler
@@ -32,13 +32,21 @@ from objstore.http.wsgi.response import Response
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.guarded_devices import GuardedDevices
-from objstore.wire.consistency.lease import ABSENT_S, HOLDER, LEASE_S, holder_of, leased
-from objstore.wire.consistency.times import DIGEST, NO_DATABASE, NO_VOTE, TIMES, WANTS_DIGEST, Digest, naming
+from objstore.wire.consistency.lease import ABSENT_S, LEASE_S, LESSEE, leased, lessee_of
+from objstore.wire.consistency.times import (
+    DIGEST,
+    NO_DATABASE,
+    STALE_HEADERS,
+    TIMES,
+    WANTS_DIGEST,
+    DatabaseDigest,
+    primaries_header,
+)
 from objstore.wire.container_change import is_closed
 
 
 @dataclass(frozen=True, slots=True)
-class DatabaseNode:
+class DatabaseServer:
     settings: DatabaseServerSettings
     secrets: HashSecrets
     policies: Policies
@@ -47,13 +55,18 @@ class DatabaseNode:
     databases: Databases
     clock: Clock
     leases: Leases
-    votes: Votes
+    votes: SyncStateStore
     ring: ReloadingRing
 
     @classmethod
     def of(
-        cls, kind: Kind, settings: DatabaseServerSettings, cluster: Cluster, clock: Clock, logger: logging.Logger
-    ) -> DatabaseNode:
+        cls,
+        kind: DatabaseKind,
+        settings: DatabaseServerSettings,
+        cluster: Cluster,
+        clock: Clock,
+        logger: logging.Logger,
+    ) -> DatabaseServer:
         ring = ReloadingRing(cluster.swift_dir / f"{kind.server}.ring.gz")
         ring.find()  # Loaded now, so that a later replacement is noticed.
         return cls(
@@ -65,7 +78,7 @@ class DatabaseNode:
             databases=Databases(kind, logger),
             clock=clock,
             leases=leases.create(),
-            votes=Votes(settings.devices, settings.recon_cache_path, kind.datadir, clock),
+            votes=SyncStateStore(settings.devices, settings.recon_cache_path, kind.datadir, clock),
             ring=ring,
         )
 
@@ -73,11 +86,11 @@ class DatabaseNode:
         """Returns the database of these names, on the drive and partition of a path. Raises DeviceUnavailable."""
         return self.databases.at(self.devices.path(path.device), path.partition, self.secrets.hash_path(*names))
 
-    def check_room(self, path: BackendPath) -> None:
+    def check_free_space(self, path: BackendPath) -> None:
         """Raises InsufficientStorage if the drive has too little free space for writes, or DeviceUnavailable."""
         self._check_reserve(path.device, self.devices.path(path.device))
 
-    def check_room_for(self, database: Database) -> None:
+    def check_free_space_for(self, database: Database) -> None:
         """Checks the free space of a database's drive, which is already known to be available."""
         self._check_reserve(database.location.device, database.location.device_path)
 
@@ -125,7 +138,7 @@ class DatabaseNode:
             return handler
 
         def respond(request: Request) -> Response:
-            is_requested = is_true(request.header(WANTS_DIGEST)) or request.header(HOLDER) is not None
+            is_requested = is_true(request.header(WANTS_DIGEST)) or request.header(LESSEE) is not None
             if method != TIMES and not is_requested:
                 return handler(request)
             path = request.backend_path(3, 4)
@@ -136,7 +149,7 @@ class DatabaseNode:
             )
             response = handler(request)
             if not is_in_sync:
-                response.headers |= NO_VOTE
+                response.headers |= STALE_HEADERS
             response.headers |= self._primaries(path)
             return response
 
@@ -146,7 +159,7 @@ class DatabaseNode:
         if path.account is None:
             return {}
         named = self.ring.named_primaries(self.secrets.digest(path.account, path.container))
-        return naming(named) if named else {}
+        return primaries_header(named) if named else {}
 
     def _with_leases(self, method: str, handler: Handler) -> Handler:
         """Wraps a handler so that it grants and reports leases (wire/consistency/lease.py) to callers that identify
@@ -155,7 +168,7 @@ class DatabaseNode:
             return handler
 
         def respond(request: Request) -> Response:
-            lessee = holder_of(request.header(HOLDER))
+            lessee = lessee_of(request.header(LESSEE))
             if lessee is None:
                 return handler(request)
             if method in ("HEAD", TIMES):
@@ -173,7 +186,7 @@ class DatabaseNode:
         return respond
 
 
-class Info(Protocol):
+class DatabaseStat(Protocol):
     """The fields that the stat rows of accounts and containers have in common."""
 
     @property
@@ -192,24 +205,24 @@ class Info(Protocol):
     def is_deleted(self) -> bool: ...
 
 
-def digest_of(info: Info) -> str:
+def digest_of(info: DatabaseStat) -> str:
     """Returns a digest of a database (wire/consistency/times.py). Replicas with equal digests look the same to
     clients."""
     stored = sorted(meta.parse(info.metadata).items()) if info.metadata else []
     # Removed items are left out, because each replica reclaims them at a different time.
     items = [(name, entry) for name, entry in stored if entry[0] != ""]
     state = repr((info.put_timestamp, info.delete_timestamp, info.is_deleted, items)).encode("utf-8", "surrogateescape")
-    return str(Digest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
+    return str(DatabaseDigest(hashlib.md5(state, usedforsecurity=False).hexdigest()[:16], info.hash))
 
 
-def digest_headers(request: Request, info: Info | None) -> dict[str, str]:
+def digest_headers(request: Request, info: DatabaseStat | None) -> dict[str, str]:
     """Returns the digest header if the request asks for it. `info` is None if there is no database."""
     if not is_true(request.header(WANTS_DIGEST)):
         return {}
     return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info)}
 
 
-def later_headers(timestamp: Timestamp, info: Info, names: Iterable[str] = ()) -> dict[str, str]:
+def later_headers(timestamp: Timestamp, info: DatabaseStat, names: Iterable[str] = ()) -> dict[str, str]:
     """Returns the LATER header (core/http/headers.py) if the database has a newer timestamp than the request.
 
     names: The metadata names that the request sets.

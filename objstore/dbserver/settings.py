@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, Settings, boolean, setting, text
+from objstore.config.settings import Settings, SettingType, boolean, setting, text
 from objstore.runtime.disk.devices import Reserve
 
 
@@ -15,8 +15,8 @@ def _yes_no_or_both(value: str) -> bool | None:
     return parsed
 
 
-_reserve = Kind(Reserve.parse, "bytes, or a percentage such as 1%")
-_serving = Kind(_yes_no_or_both, "yes, no, or empty")
+_reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%")
+_serving = SettingType(_yes_no_or_both, "yes, no, or empty")
 
 
 @dataclass(frozen=True)

@@ -16,7 +16,7 @@ from typing import Protocol, runtime_checkable
 from objstore.core.errors import DomainError
 
 
-class Sink(Protocol):
+class BodySink(Protocol):
     """The destination of a body.
 
     Every method waits, in its green thread, until the kernel has all the bytes, or raises ClientDisconnected or
@@ -37,7 +37,7 @@ class CountingSink:
 
     __slots__ = ("_sink", "count")
 
-    def __init__(self, sink: Sink) -> None:
+    def __init__(self, sink: BodySink) -> None:
         self._sink = sink
         self.count = 0
 
@@ -58,7 +58,7 @@ class CountingSink:
 class TransferBody(Protocol):
     """A body that can send itself. The caller either calls transfer() or iterates, once, and always calls close()."""
 
-    def transfer(self, sink: Sink) -> None: ...
+    def transfer(self, sink: BodySink) -> None: ...
 
     def __iter__(self) -> Iterator[bytes]: ...
 

@@ -16,7 +16,7 @@ from objstore.cache.memory import MemoryCache
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError, located
 from objstore.config.inifile import read_ini
-from objstore.config.settings import Kind, Settings, boolean, choice, decimal, number, reads, setting, text
+from objstore.config.settings import Settings, SettingType, boolean, choice, decimal, number, reads, setting, text
 from objstore.http.wsgi.environ import CACHE, CacheService, Environ, StartResponse, WSGIApp
 from objstore.runtime.net.client_tls import client_context
 
@@ -28,7 +28,7 @@ def _servers(value: str) -> tuple[str, ...]:
     return servers
 
 
-_server_list = Kind(_servers, "host:port separated by commas")
+_server_list = SettingType(_servers, "host:port separated by commas")
 
 
 @dataclass(frozen=True)

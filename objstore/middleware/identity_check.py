@@ -25,7 +25,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import plain
 from objstore.ring.identity.places import LivePlaces, Places
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 from objstore.wire.identity import CLUSTER, REFUSED, TARGET, cluster_id, parse_target
 
 LOG_EVERY_S = 60.0
@@ -38,7 +38,7 @@ _SERVER_AGENT = re.compile(r"[a-z]+-[a-z]+ \d+")
 _log = logging.getLogger("objstore.identity")
 
 
-class IdentityGate:
+class IdentityCheck:
     def __init__(self, app: WSGIApp, secrets: HashSecrets, places: LivePlaces) -> None:
         self._app = app
         self._secrets = secrets
@@ -67,7 +67,10 @@ class IdentityGate:
         places = self._places.current
         if address in places.own_addresses or not _is_for_another_server(address, environ, places):
             return ""
-        return f"the request is meant for {address}, but reached the {places.kind} server {shown(self._places.address)}"
+        return (
+            f"the request is meant for {address}, "
+            f"but reached the {places.kind} server {format_address(self._places.address)}"
+        )
 
     def _check_partition(self, environ: Environ) -> str:
         is_from_server = _SERVER_AGENT.fullmatch(environ.get("HTTP_USER_AGENT", ""))

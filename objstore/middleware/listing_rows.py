@@ -16,17 +16,17 @@ from objstore.http.wsgi.listing_rows import LISTING_BYTES_MAX, ListingRows, Row,
 from objstore.http.wsgi.subrequest import SubResponse, call
 
 
-def rewritten(
+def rewrite_listing(
     app: WSGIApp, environ: Environ, start_response: StartResponse, mark: bytes, change: Callable[[Row], None]
 ) -> Iterable[bytes]:
     """Forwards a container GET, and applies change() to each row if `mark` occurs anywhere in the body.
 
     If an inner filter has already parsed the rows, change() is always applied.
     """
-    takes_rows = environ.get(keys.TAKES_ROWS, False)
-    environ[keys.TAKES_ROWS] = True
+    takes_rows = environ.get(keys.ACCEPTS_ROWS, False)
+    environ[keys.ACCEPTS_ROWS] = True
     response = call(app, environ)
-    environ[keys.TAKES_ROWS] = takes_rows
+    environ[keys.ACCEPTS_ROWS] = takes_rows
     if not is_json_listing(response):
         start_response(response.status_line, response.header_list)
         return response.body
@@ -45,7 +45,7 @@ def send_listing(
     answer: SubResponse, rows: list[Row], environ: Environ, start_response: StartResponse
 ) -> Iterable[bytes]:
     """Responds with the status and headers of `answer` and these rows, in the form that the environ accepts."""
-    if not environ.get(keys.TAKES_ROWS):
+    if not environ.get(keys.ACCEPTS_ROWS):
         return _send(answer, json.dumps(rows).encode(), start_response)
     start_response(answer.status_line, _without_length(answer))
     return ListingRows(rows)
@@ -64,7 +64,7 @@ def is_json_listing(answer: SubResponse) -> bool:
     return answer.status == HTTPStatus.OK and answer.headers.get("content-type", "").startswith("application/json")
 
 
-def taken(row: Row, names: Iterable[str]) -> dict[str, str]:
+def pop_parameters(row: Row, names: Iterable[str]) -> dict[str, str]:
     """Removes the named parameters from a row's hash, and returns those that were present."""
     text = row.get("hash")
     if not isinstance(text, str) or ";" not in text:

@@ -18,13 +18,13 @@ from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import change_here, put_keys_here
 from objstore.cluster.agent import service
 from objstore.cluster.agent.app import AgentApp
-from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.agent.distribution import ROUND_EVERY_S
 from objstore.cluster.agent.service import Agent
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.cluster.local import rsyncd
-from objstore.cluster.local.peer_allowlist import rsync_gate
-from objstore.cluster.local.servers import glance, read_servers
+from objstore.cluster.local.peer_allowlist import rsync_allowlist
+from objstore.cluster.local.servers import read_servers, scan_servers
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
@@ -33,7 +33,7 @@ from objstore.http.transport.tls import server_context
 from objstore.node import rsync_daemon
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -54,7 +54,7 @@ def program(directory: ClusterDirectory, *, is_alone: bool = False) -> Program |
     is_alone: The agent is the only program under this supervisor and logs to standard error.
     Raises CannotStart.
     """
-    if not is_of_several(directory):
+    if not is_multi_node(directory):
         return None
     try:
         membership, _ = service.own_membership(directory.etc, Fs())
@@ -100,11 +100,11 @@ def serve(directory: ClusterDirectory, is_alone: bool, worker: Worker) -> None:
 def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.SSLContext]:
     """Returns the round scheduler, the agent and the server's TLS context. Raises CannotStart."""
     try:
-        gate = rsync_gate(directory.etc, glance(directory))
+        gate = rsync_allowlist(directory.etc, scan_servers(directory))
         rounds = _Rounds(green.ThreadPool(_THREADS), gate.addresses, partial(_admit_to_rsync, directory))
-        served = service.opened(
+        served = service.open_agent(
             directory,
-            within,
+            call_with_timeout,
             wake=rounds.wake,
             users=partial(change_here, directory) if directory.has_proxy else None,
             token_keys=partial(token_keys.change_here, directory) if directory.has_proxy else None,

@@ -9,8 +9,8 @@ from typing import Any
 
 import objstore.middleware.pipeline as rules
 from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.factories import FILTER_GROUP, installed, used
-from objstore.config.inifile import Entry, IniFile, read_ini
+from objstore.config.factories import FILTER_GROUP, installed, parse_use
+from objstore.config.inifile import IniEntry, IniFile, read_ini
 from objstore.config.loader import load_app
 from objstore.config.report import check, pipeline
 from objstore.proxy.app import app_factory
@@ -23,7 +23,7 @@ The gatekeeper strips X-Backend-* headers, and the others require authentication
 """
 
 
-def completed(ini: IniFile) -> tuple[IniFile, list[str]]:
+def complete_pipeline(ini: IniFile) -> tuple[IniFile, list[str]]:
     """Returns the proxy's configuration with all required filters, and a note for each filter that was inserted.
 
     Raises ConfigError if the filters are in an unsafe order.
@@ -46,11 +46,11 @@ def _with_pipeline(ini: IniFile, names: list[str]) -> IniFile:
         # The file has only [app:main]. It is renamed, because `main` would be ambiguous next to [pipeline:main].
         names[-1] = "proxy-server"
         sections["app:proxy-server"] = sections.pop("app:main")
-    sections[_PIPELINE] = {"pipeline": Entry("pipeline", " ".join(names), ini.path, 0)}
+    sections[_PIPELINE] = {"pipeline": IniEntry("pipeline", " ".join(names), ini.path, 0)}
     for name in names[:-1]:
         if f"filter:{name}" not in sections:
             egg = f"egg:objstore#{rules.canonical(name)}"
-            sections[f"filter:{name}"] = {"use": Entry("use", egg, ini.path, 0)}
+            sections[f"filter:{name}"] = {"use": IniEntry("use", egg, ini.path, 0)}
     return dataclasses.replace(ini, sections=sections)
 
 
@@ -58,7 +58,7 @@ def build(ini: IniFile, role: str) -> tuple[Any, list[str]]:
     """Returns the WSGI application and notes for the log. Raises ConfigError, which lists every problem."""
     if role != "proxy-server":
         return load_app(ini), []
-    full, notes = completed(ini)
+    full, notes = complete_pipeline(ini)
     return load_app(full, filters=_filters(full)), notes
 
 
@@ -67,7 +67,7 @@ def _filters(ini: IniFile) -> list[str]:
     names = []
     for name in pipeline(ini)[:-1]:
         use = ini.entries(f"filter:{name}").get("use")
-        names.append(rules.canonical(used(use.value).name if use is not None else name))
+        names.append(rules.canonical(parse_use(use.value).name if use is not None else name))
     return names
 
 
@@ -124,7 +124,7 @@ def _with_filters(ini: IniFile, filters: Sequence[str]) -> IniFile:
 def _has_proxy(ini: IniFile) -> bool:
     for section, entries in ini.sections.items():
         if section.startswith("app:") and "use" in entries:
-            found = used(entries["use"].value)
+            found = parse_use(entries["use"].value)
             if found.is_ours and found.name == "proxy":
                 return True
     return False

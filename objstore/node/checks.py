@@ -7,17 +7,17 @@ from objstore.cluster.health.preflight import ring_problems, secret_problems
 from objstore.cluster.local.servers import ServerFile, read_servers
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError
-from objstore.node.assembly import completed
+from objstore.node.assembly import complete_pipeline
 from objstore.node.keymaster_check import keymaster_problems
 
 
 def all_problems(directory: ClusterDirectory) -> tuple[list[str], list[str]]:
     """Returns (problems, notes) for a cluster directory. The cluster can be started if there are no problems."""
-    _, lines, notes = checked(directory)
+    _, lines, notes = check_cluster_directory(directory)
     return lines, notes
 
 
-def checked(directory: ClusterDirectory) -> tuple[list[ServerFile], list[str], list[str]]:
+def check_cluster_directory(directory: ClusterDirectory) -> tuple[list[ServerFile], list[str], list[str]]:
     """Returns (servers, problems, notes). The rings and the data are checked only if the settings are valid."""
     lines: list[str] = []
     notes: list[str] = []
@@ -32,7 +32,7 @@ def checked(directory: ClusterDirectory) -> tuple[list[ServerFile], list[str], l
         for server in servers:
             notes += server.notes
             if server.role == "proxy-server":
-                notes += completed(server.ini)[1]
+                notes += complete_pipeline(server.ini)[1]
                 lines += keymaster_problems(server.ini)
     except ConfigError as error:
         lines += map(str, error.problems)

@@ -20,8 +20,8 @@ from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.report import daemon_settings
 from objstore.config.server import ROLE_PORTS, ServerSettings
-from objstore.daemon.context import Surroundings
-from objstore.daemon.pass_ import EVERYTHING, Scope
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.settings import DaemonSettings, kind_of
 from objstore.daemon.worker_share import WorkerShare, devices_of
@@ -34,7 +34,7 @@ from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.guarded_devices import GuardedDevices
-from objstore.runtime.process.priority import give_way
+from objstore.runtime.process.priority import lower_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
 
@@ -97,7 +97,7 @@ def node_programs(servers: Sequence[ServerFile], log_directory: Path) -> list[Pr
     return found
 
 
-def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
+def shares(plan: DaemonPlan, scope: PassScope) -> list[WorkerShare | None]:
     """Returns a share for each worker process of a daemon that runs under its own command.
 
     There are as many workers as the settings specify, but at most one per drive. The result is [None] for a single
@@ -115,7 +115,7 @@ def shares(plan: DaemonPlan, scope: Scope) -> list[WorkerShare | None]:
 
 def serve(
     wanted: Sequence[DaemonPlan],
-    scope: Scope,
+    scope: PassScope,
     log_directory: Path | None,
     worker: Worker,
     *,
@@ -125,7 +125,7 @@ def serve(
 
     share: This process's part of the work, if the daemon has several workers.
     """
-    refused = give_way([priority_of(plan.settings) for plan in wanted])
+    refused = lower_priority([priority_of(plan.settings) for plan in wanted])
     open_log(wanted[0].server, log_directory, worker.program.role)
     for problem in refused:
         _log.warning("%s", problem)
@@ -156,7 +156,7 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
         with storage_identity(replace(plan.server, settings=section), cluster):
             devices = GuardedDevices(section.devices, section.mount_check)
             the_pass = factory(
-                Surroundings(
+                DaemonContext(
                     plan.name,
                     plan.settings,
                     cluster,

@@ -9,12 +9,12 @@ from functools import partial
 from objstore.cluster.local.identity import identity_of, storage_identity
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import load_cluster
-from objstore.config.server import FOR_PEOPLE
+from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.core.errors import DeviceUnavailable
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.wsgi.environ import WSGIApp
-from objstore.middleware.identity_check import IdentityGate
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.middleware.identity_check import IdentityCheck
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.devices import Devices
 
 LABEL_S = 1.0
@@ -28,7 +28,7 @@ def server_identity(server: ServerFile) -> Iterator[Callable[[WSGIApp], WSGIApp]
     Raises ConfigError.
     """
     cluster = load_cluster(server.swift_dir)
-    if server.role in FOR_PEOPLE:
+    if server.role in CLIENT_FACING_ROLES:
         with calling_as(identity_of(cluster)):
             yield lambda app: app
         return
@@ -36,8 +36,8 @@ def server_identity(server: ServerFile) -> Iterator[Callable[[WSGIApp], WSGIApp]
         # Label the drives now, so that a drive that has never served a request is also detected in another drive's
         # place.
         devices = Devices(server.devices, server.settings.mount_check)
-        within({name: partial(_check, devices, name) for name in guard.places.current.own_names}, LABEL_S)
-        yield partial(IdentityGate, secrets=cluster.secrets, places=guard.places)
+        call_with_timeout({name: partial(_check, devices, name) for name in guard.places.current.own_names}, LABEL_S)
+        yield partial(IdentityCheck, secrets=cluster.secrets, places=guard.places)
 
 
 def _check(devices: Devices, name: str) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from objstore.config.errors import ConfigError
-from objstore.config.factories import used
+from objstore.config.factories import parse_use
 from objstore.config.inifile import IniFile
 from objstore.config.report import pipeline, section_of
 from objstore.middleware.encryption.keymaster import SECTION, KeymasterSettings, keyring_of
@@ -19,7 +19,7 @@ def keymaster_problems(proxy: IniFile) -> Iterator[str]:
         if section is None:
             continue
         entry = proxy.entries(section).get("use")
-        if entry is None or not used(entry.value).is_ours or used(entry.value).name != "keymaster":
+        if entry is None or not parse_use(entry.value).is_ours or parse_use(entry.value).name != "keymaster":
             continue
         try:
             values = proxy.own_pairs_only(section)

@@ -10,15 +10,15 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
 
-from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
-from objstore.cluster.local.peer_allowlist import rsync_gate
+from objstore.cluster.local.peer_allowlist import rsync_allowlist
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, is_free
-from objstore.runtime.process.priority import give_way
+from objstore.runtime.process.priority import lower_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
 from objstore.wire.identity import cluster_id
@@ -33,7 +33,7 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
 
     Raises CannotStart.
     """
-    is_one_node = is_of_several(directory)
+    is_one_node = is_multi_node(directory)
     where = rsyncd.listening(servers, is_of_several=is_one_node)
     if where is None:
         return None
@@ -43,7 +43,7 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
         return None
     path = directory.etc / rsyncd.FILE_NAME
     try:
-        write(directory, servers, where, rsync_gate(directory.etc, servers).addresses() if is_one_node else ())
+        write(directory, servers, where, rsync_allowlist(directory.etc, servers).addresses() if is_one_node else ())
     except OSError as error:
         raise CannotStart([f"{path}: cannot be written ({error.strerror})"]) from None
     run = partial(_run, rsync, path, directory.log_file(ROLE, "-"), (where.ip, where.port))
@@ -51,7 +51,7 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
 
 
 def write(
-    directory: ClusterDirectory, servers: Sequence[ServerFile], where: rsyncd.Listening, others: Iterable[str] = ()
+    directory: ClusterDirectory, servers: Sequence[ServerFile], where: rsyncd.RsyncAddress, others: Iterable[str] = ()
 ) -> None:
     """Writes etc/rsyncd.conf, which a running daemon rereads for every connection. Raises OSError or ConfigError.
 
@@ -59,7 +59,7 @@ def write(
     """
     lock_file = str(directory.run.resolve() / "rsync.lock")
     owner = (os.geteuid(), os.getegid()) if os.geteuid() == 0 else None
-    check = rsyncd.Check(
+    check = rsyncd.TransferCheck(
         str(directory.etc.resolve() / rsyncd.CHECK_NAME), cluster_id(load_cluster(directory.etc).secrets)
     )
     Fs().replace_file(check.script, rsyncd.CHECK_SCRIPT.encode())
@@ -73,7 +73,7 @@ def _run(rsync: str, configuration: Path, log_file: Path, address: Address, work
     Like every supervised process, it exits on SIGTERM and when its parent exits.
     """
     arguments = ["rsync", "--daemon", "--no-detach", f"--config={configuration}", f"--log-file={log_file}"]
-    give_way()
+    lower_priority()
     worker.ready()
     # During a reload, the old rsync exits once this one is ready. If it does not, this one fails and is restarted.
     deadline = time.monotonic() + PREDECESSOR_S

@@ -12,13 +12,13 @@ from functools import partial
 from pathlib import Path
 
 from objstore.cluster.local.identity import drive_paths
-from objstore.cluster.local.peer_allowlist import gate_of
+from objstore.cluster.local.peer_allowlist import allowlist_of
 from objstore.cluster.local.servers import RECON_KEY, ServerFile
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT
 from objstore.config.priority import PrioritySettings
-from objstore.config.server import FOR_PEOPLE
+from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.consistency import leases
 from objstore.core.limits import Limits
 from objstore.http.client.pool import ConnectionPool
@@ -28,10 +28,10 @@ from objstore.http.server.listener import Server, ServerLimits
 from objstore.http.telemetry import request_counts
 from objstore.http.telemetry.request_counts import GAUGE_INTERVAL_S, RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory
-from objstore.http.wsgi.environ import Note, WSGIApp
-from objstore.middleware.monitoring.metrics import Metrics, Report
-from objstore.middleware.monitoring.node_metrics import NodeMetrics, Storage
-from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.http.wsgi.environ import Recorder, WSGIApp
+from objstore.middleware.monitoring.metrics import Metrics, ScrapeRenderer
+from objstore.middleware.monitoring.node_metrics import NodeMetrics, StorageMetricSources
+from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.middleware.monitoring.request_metrics import RequestMetrics
 from objstore.middleware.monitoring.statsd import sender_of
 from objstore.node.assembly import build
@@ -39,7 +39,7 @@ from objstore.node.identity import server_identity
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
 from objstore.runtime.disk.drive_health import DRIVES
-from objstore.runtime.process.priority import Priority, take
+from objstore.runtime.process.priority import Priority, set_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.shared_memory import generations
@@ -80,7 +80,7 @@ def programs(
 
 def serve(server: ServerFile, log_directory: Path | None, history_file: Path | None, worker: Worker) -> None:
     """Runs in the child process until the supervisor stops it. Raises CannotStart."""
-    refused = take(priority_of(server.settings))
+    refused = set_priority(priority_of(server.settings))
     open_log(server, log_directory)
     for problem in refused:
         _log.warning("%s", problem)
@@ -100,7 +100,7 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
             _log.warning("%s", note)
     (sock,) = worker.sockets.values()
     # In a proxy, the proxy-logging filter counts client requests in more detail.
-    http = http_server(server, sock, app, tls, limits, None if server.role in FOR_PEOPLE else counts.note)
+    http = http_server(server, sock, app, tls, limits, None if server.role in CLIENT_FACING_ROLES else counts.note)
     task = green.spawn(http.serve)
     green.spawn(_update_gauges, http, counts)
     history = None if history_file is None else RequestHistory(history_file, counts, time.time)
@@ -134,16 +134,16 @@ def with_metrics(app: WSGIApp, server: ServerFile, counts: RequestCounts) -> WSG
 
     A proxy uses filters instead: proxy-logging knows what clients see, and the metrics filter checks authorization.
     """
-    if server.role in FOR_PEOPLE:
+    if server.role in CLIENT_FACING_ROLES:
         return app
     settings = server.settings
-    disks = Disks(server.devices, settings.mount_check)
+    disks = ReconDrives(server.devices, settings.mount_check)
     node = NodeMetrics(
         server.swift_dir,
         Path(settings.cert_file) if settings.cert_file else None,
-        Storage(server.role.removesuffix("-server"), _recon_cache(server), disks),
+        StorageMetricSources(server.role.removesuffix("-server"), _recon_cache(server), disks),
     )
-    with_page, statsd = Metrics(app, Report(counts, node)), sender_of(settings)
+    with_page, statsd = Metrics(app, ScrapeRenderer(counts, node)), sender_of(settings)
     return with_page if statsd is None else RequestMetrics(with_page, statsd, server.role)
 
 
@@ -182,7 +182,7 @@ def http_server(
     app: WSGIApp,
     tls: ssl.SSLContext | None,
     limits: Limits,
-    note: Note | None = None,
+    note: Recorder | None = None,
 ) -> Server:
     """Returns the HTTP server for an application, configured by the [DEFAULT] section of its file.
 
@@ -205,13 +205,13 @@ def http_server(
 
 def _gateways(server: ServerFile) -> TrustedGateways | None:
     networks = server.settings.trusted_gateways
-    return TrustedGateways(networks) if networks and server.role in FOR_PEOPLE else None
+    return TrustedGateways(networks) if networks and server.role in CLIENT_FACING_ROLES else None
 
 
 def _admits(server: ServerFile) -> Callable[[str], bool] | None:
     """Returns the check of which addresses may connect to a storage server, or None if all may, as for a proxy."""
     pool = green.ThreadPool(1)
-    gate = gate_of(server, later=pool.start)
+    gate = allowlist_of(server, later=pool.start)
     return None if gate is None else gate.open().admits
 
 
@@ -249,7 +249,7 @@ def tls_context(server: ServerFile) -> ssl.SSLContext | None:
 def _limits(server: ServerFile, limits: Limits) -> ServerLimits:
     settings = server.settings
     return ServerLimits(
-        head=_head_limits(HeadLimits() if server.role in FOR_PEOPLE else BACKEND_LIMITS, limits),
+        head=_head_limits(HeadLimits() if server.role in CLIENT_FACING_ROLES else BACKEND_LIMITS, limits),
         client_timeout_s=settings.client_timeout,
         body_bytes_per_s=settings.client_min_rate,
         keepalive_timeout_s=settings.keepalive_timeout,
@@ -271,4 +271,4 @@ def _head_limits(default: HeadLimits, limits: Limits) -> HeadLimits:
 
 def _devices(server: ServerFile) -> str:
     """Returns the names of a storage server's drives, for display in the status."""
-    return "" if server.role in FOR_PEOPLE else ",".join(path.name for path in drive_paths(server))
+    return "" if server.role in CLIENT_FACING_ROLES else ",".join(path.name for path in drive_paths(server))

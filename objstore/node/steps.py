@@ -8,16 +8,16 @@ from __future__ import annotations
 import logging
 from functools import partial
 
-from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.agent.distribution import ROUND_EVERY_S
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE
-from objstore.cluster.rebalance.local_steps import LocalSteps
+from objstore.cluster.rebalance.local_steps import LocalStepScheduler
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.telemetry import logs
 
@@ -27,7 +27,7 @@ _log = logging.getLogger("objstore.steps")
 
 def program(directory: ClusterDirectory) -> Program | None:
     """Returns the Program, or None if the directory is a node of a multi-machine cluster."""
-    return None if is_of_several(directory) else Program(ROLE, PROXY_NODE, partial(serve, directory))
+    return None if is_multi_node(directory) else Program(ROLE, PROXY_NODE, partial(serve, directory))
 
 
 def serve(directory: ClusterDirectory, worker: Worker) -> None:
@@ -36,7 +36,7 @@ def serve(directory: ClusterDirectory, worker: Worker) -> None:
     An interrupted step is applied either completely or not at all (cluster/rebalance/ring_store.py).
     """
     logs.log_to_file(directory.log_file(ROLE, worker.program.node))
-    pool, steps = green.ThreadPool(1), LocalSteps(directory, within)
+    pool, steps = green.ThreadPool(1), LocalStepScheduler(directory, call_with_timeout)
     loop, watchdog = green.spawn(_run, pool, steps), spawn_watchdog()
     worker.ready()
     worker.wait_for_stop()
@@ -44,7 +44,7 @@ def serve(directory: ClusterDirectory, worker: Worker) -> None:
         task.kill()
 
 
-def _run(pool: green.ThreadPool, steps: LocalSteps) -> None:
+def _run(pool: green.ThreadPool, steps: LocalStepScheduler) -> None:
     last_logged = ""
     while True:
         problem = _try_step(pool, steps)
@@ -54,7 +54,7 @@ def _run(pool: green.ThreadPool, steps: LocalSteps) -> None:
         green.sleep(ROUND_EVERY_S)
 
 
-def _try_step(pool: green.ThreadPool, steps: LocalSteps) -> str:
+def _try_step(pool: green.ThreadPool, steps: LocalStepScheduler) -> str:
     """Runs the next step if it is due. Returns the error that prevented the check, or ""."""
     try:
         pool.run(steps.go_on)

@@ -9,14 +9,14 @@ from dataclasses import replace
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.settings import reads
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler
-from objstore.object.consistency.aborted_writes import Withdrawals
+from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.backfill import CatchUpHandler
+from objstore.object.handlers.backfill import BackfillHandler
 from objstore.object.handlers.batch import BatchHandler
 from objstore.object.handlers.collect import CollectHandler
 from objstore.object.handlers.delete import DeleteHandler
@@ -26,28 +26,28 @@ from objstore.object.handlers.put import PutHandler
 from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
-from objstore.object.handlers.times import SpreadHandler, TimesHandler
+from objstore.object.handlers.times import RepairPushHandler, TimesHandler
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
-from objstore.object.updates.container_updates import ContainerUpdates, Delivery
+from objstore.object.updates.container_updates import ContainerUpdates, UpdateDelivery
 from objstore.object.updates.delivery import HttpPeers, RowDelivery
 from objstore.object.updates.intent_markers import OpenChanges
-from objstore.peers.exchange import Caller
+from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.replication.objects.ssync_sender import InBandSender
+from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.storage.engine import Engine
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.writer import WriteSettings
 from objstore.wire.batch import METHOD as BATCH
 from objstore.wire.collect import METHOD as COLLECT
-from objstore.wire.consistency.backfill import ANSWER_S
+from objstore.wire.consistency.backfill import TIME_BUDGET_S
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.expiry_queue import ExpiryQueue
@@ -66,7 +66,7 @@ def build(
     *,
     clock: Clock | None = None,
     engine: Engine | None = None,
-    delivery: Delivery | None = None,
+    delivery: UpdateDelivery | None = None,
 ) -> BackendApp:
     """Builds the application from parsed settings. Tests pass their own clock, engine or delivery."""
     clock = clock or SystemClock()
@@ -97,23 +97,25 @@ def build(
     # Replication has its own threads, so that client reads do not queue behind hashing while a drive is refilled.
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))
     read = ReadHandler(context)
-    late, aborted = LateWrites(context), Withdrawals(context)
-    places = PartitionPlaces(devices, GreenFs())
+    late, aborted = LateWrites(context), AbortedWrites(context)
+    places = PartitionDirectories(devices, GreenFs())
     app = BackendApp(
         "object",
-        {"GET": read, "HEAD": read, **late.of_proxies(_writes(context))},
+        {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
         {
             "REPLICATE": ReplicateHandler(
-                replication, places, CatchUpHandler(replication, places, _calls(settings), _sender(settings))
+                replication, places, BackfillHandler(replication, places, _calls(settings), _sender(settings))
             ),
-            "SSYNC": SsyncHandler(replication, places, aborted.of_copies(late.of_copies(_writes(replication)))),
+            "SSYNC": SsyncHandler(
+                replication, places, aborted.wrap_replicated(late.wrap_replicated(_writes(replication)))
+            ),
         },
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
             TIMES: TimesHandler(context),
             PROMISE: PromiseHandler(context, aborted),
-            SPREAD: SpreadHandler(context, places, _sender(settings), aborted),
+            SPREAD: RepairPushHandler(context, places, _sender(settings), aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
@@ -121,20 +123,20 @@ def build(
     return app
 
 
-def _sender(settings: ObjectServerSettings) -> InBandSender:
+def _sender(settings: ObjectServerSettings) -> SsyncSender:
     """Returns an ssync client with the short timeout of a container update, because a client may be waiting for it."""
     timeout_s = settings.container_update_timeout
-    return InBandSender(Caller(ConnectionPool(), settings.conn_timeout, timeout_s), timeout_s, timeout_s)
+    return SsyncSender(BackendCaller(ConnectionPool(), settings.conn_timeout, timeout_s), timeout_s, timeout_s)
 
 
 def _calls(settings: ObjectServerSettings) -> ReplicateCalls:
-    return ReplicateCalls(NodeClient("object-server", Timeouts(settings.conn_timeout, ANSWER_S)))
+    return ReplicateCalls(NodeClient("object-server", Timeouts(settings.conn_timeout, TIME_BUDGET_S)))
 
 
-def _sync_states(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Mapping[int, Votes]:
+def _sync_states(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> Mapping[int, SyncStateStore]:
     """Returns the sync state stores by policy index."""
     return {
-        policy.index: Votes(
+        policy.index: SyncStateStore(
             settings.devices,
             settings.recon_cache_path,
             policy_directory("objects", policy.index),

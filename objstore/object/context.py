@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import BadRequest, UnknownPolicy
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key, header_name
@@ -17,12 +17,12 @@ from objstore.http.wsgi.request import Request
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import ContainerUpdates
-from objstore.object.updates.intent_markers import Change, OpenChanges
+from objstore.object.updates.intent_markers import OpenChange, OpenChanges
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import CRC_HEADER, Absent, Engine, StoredObject
 from objstore.storage.files.layout import ObjectAddress
-from objstore.wire.consistency.times import NO_VOTE
+from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
 from objstore.wire.request import POLICY_INDEX
@@ -44,7 +44,7 @@ class ObjectContext:
     threads: DeviceThreads
     expiry: ExpiryQueue
     placement: Placement
-    votes: Mapping[int, Votes]
+    votes: Mapping[int, SyncStateStore]
     logger: logging.Logger
 
     def policy_index(self, request: Request) -> int:
@@ -68,7 +68,7 @@ class ObjectContext:
         is_in_sync = self.threads.read_short(
             address.device, self.votes[address.policy_index].has, address.device, address.partition
         )
-        return {} if is_in_sync else NO_VOTE
+        return {} if is_in_sync else STALE_HEADERS
 
     def stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
         """Returns vote() and the object with its body closed, in one call to the drive. Raises the errors of
@@ -89,12 +89,12 @@ class ObjectContext:
         """
         return self.placement.primaries(address.policy_index, address.hash_hex)
 
-    def change(self, request: Request, device: str) -> Change:
+    def change(self, request: Request, device: str) -> OpenChange:
         """Returns the context manager that spans a commit and its container update.
 
         Replicated writes need no intent marker, because the original write has already sent the update.
         """
-        return Change(None if is_replicated(request.header) else self.changes, device)
+        return OpenChange(None if is_replicated(request.header) else self.changes, device)
 
     def locate(self, request: Request) -> tuple[BackendPath, ObjectAddress]:
         """Returns a request's parsed path and the object's address. Raises BadRequest or UnknownPolicy."""

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
-from objstore.ring.model import HASH_BITS, Node
+from objstore.ring.model import HASH_BITS, ReplicaLocation
 from objstore.ring.reload import ReloadingRing
-from objstore.wire.consistency.times import naming
+from objstore.wire.consistency.times import primaries_header
 
 
 class Placement:
@@ -30,9 +30,9 @@ class Placement:
     def primaries(self, policy_index: int, hash_hex: str) -> dict[str, str]:
         """Returns the header that lists an object's primaries, or {} without a ring."""
         named = self._rings[policy_index].named_primaries(bytes.fromhex(hash_hex))
-        return naming(named) if named else {}
+        return primaries_header(named) if named else {}
 
-    def established_primary(self, policy_index: int, partition: int, device_id: int) -> Node | None:
+    def established_primary(self, policy_index: int, partition: int, device_id: int) -> ReplicaLocation | None:
         """See ReloadingRing.established_primary()."""
         return self._rings[policy_index].established_primary(partition, device_id)
 
@@ -46,8 +46,8 @@ class Placement:
         powers = {ring.part_power, ring.next_part_power or ring.part_power}
         return partition in {str(partition_of(digest, HASH_BITS - power)) for power in powers}
 
-    def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[Node]:
+    def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[ReplicaLocation]:
         """Returns the drives with these IDs in the policy's ring. Unknown IDs are omitted."""
         ring = self._rings[policy_index].find()
         found = [] if ring is None else [ring.devices[each] for each in device_ids if each < len(ring.devices)]
-        return [Node(device) for device in found if device is not None]
+        return [ReplicaLocation(device) for device in found if device is not None]

@@ -21,8 +21,8 @@ import os
 from collections.abc import Callable, Iterator
 
 from objstore.core.errors import Corrupt
-from objstore.core.http.ranges import Multipart, Span
-from objstore.http.body import Sink
+from objstore.core.http.ranges import ByteSpan, Multipart
+from objstore.http.body import BodySink
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import spawn
@@ -86,11 +86,11 @@ def check_whole(stored: StoredObject, checker: BodyChecker, threads: DeviceThrea
 
     It keeps no data, and so can use small reads, which cost a fraction of one large read.
     """
-    count = threads.read_short(stored.address.device, _check, stored, checker, Span(0, stored.size), TINY_BYTES)
+    count = threads.read_short(stored.address.device, _check, stored, checker, ByteSpan(0, stored.size), TINY_BYTES)
     _require_whole(stored, checker, count, quarantine)
 
 
-def _check(stored: StoredObject, checker: BodyChecker, span: Span, read_bytes: int) -> int:
+def _check(stored: StoredObject, checker: BodyChecker, span: ByteSpan, read_bytes: int) -> int:
     """Reads a span through the checker, in a native thread. Returns the offset at which reading ended."""
     offset = span.start
     while offset < span.stop and (data := stored.body.pread(min(read_bytes, span.stop - offset), offset)):
@@ -107,14 +107,14 @@ def _require_whole(stored: StoredObject, checker: BodyChecker, count: int, quara
 
 
 def send_checked(
-    sink: Sink, stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine
+    sink: BodySink, stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine
 ) -> None:
     """Verifies and sends a whole object of up to SMALL_BYTES. Raises Corrupt before it sends anything."""
     if stored.size <= TINY_BYTES or stored.body.fd is None:
         sink.send(verified_bytes(stored, checker, threads, quarantine))
         return
     check_whole(stored, checker, threads, quarantine)
-    _send_span(sink, stored, Span(0, stored.size), threads)
+    _send_span(sink, stored, ByteSpan(0, stored.size), threads)
 
 
 def close(stored: StoredObject, threads: DeviceThreads) -> None:
@@ -133,17 +133,17 @@ class VerifiedBody:
         self._threads = threads
         self._quarantine = quarantine
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         fd = self._stored.body.fd
         for offset, count in self._checked_blocks():
             if fd is None:
-                _send_span(sink, self._stored, Span(offset, offset + count), self._threads)
+                _send_span(sink, self._stored, ByteSpan(offset, offset + count), self._threads)
             else:
                 sink.sendfile(fd, offset, count)
 
     def __iter__(self) -> Iterator[bytes]:
         for offset, count in self._checked_blocks():
-            yield from _pieces(self._stored, Span(offset, offset + count), self._threads)
+            yield from _pieces(self._stored, ByteSpan(offset, offset + count), self._threads)
 
     def close(self) -> None:
         close(self._stored, self._threads)
@@ -171,7 +171,7 @@ class VerifiedBody:
                 raise
 
     def _read_ahead(self, offset: int) -> None:
-        block = Span(offset, min(offset + BLOCK_BYTES, self._stored.size))
+        block = ByteSpan(offset, min(offset + BLOCK_BYTES, self._stored.size))
         self._threads.read(self._stored.address.device, _check, self._stored, self._checker, block, READ_BYTES)
 
     def _require_match(self) -> None:
@@ -184,12 +184,12 @@ class VerifiedBody:
 class SpanBody:
     """The body for one range of an object, without verification."""
 
-    def __init__(self, stored: StoredObject, span: Span, threads: DeviceThreads = _DEFAULT_THREADS) -> None:
+    def __init__(self, stored: StoredObject, span: ByteSpan, threads: DeviceThreads = _DEFAULT_THREADS) -> None:
         self._stored = stored
         self._threads = threads
         self._span = span
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         _send_span(sink, self._stored, self._span, self._threads)
 
     def __iter__(self) -> Iterator[bytes]:
@@ -207,7 +207,7 @@ class MultipartBody:
         self._threads = threads
         self._framing = framing
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         for head, span in self._framing.parts:
             sink.send(head)
             _send_span(sink, self._stored, span, self._threads)
@@ -236,7 +236,7 @@ class CacheDroppingBody:
         self._body = body
         self._stored = stored
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         self._body.transfer(sink)
 
     def __iter__(self) -> Iterator[bytes]:
@@ -254,7 +254,7 @@ class CacheDroppingBody:
             self._body.close()
 
 
-def _send_span(sink: Sink, stored: StoredObject, span: Span, threads: DeviceThreads) -> None:
+def _send_span(sink: BodySink, stored: StoredObject, span: ByteSpan, threads: DeviceThreads) -> None:
     """Sends a span. An object of up to SMALL_BYTES is already cached, because check_whole() has just read it."""
     fd = stored.body.fd
     if fd is None:
@@ -279,7 +279,7 @@ def _load_into_cache(fd: int, offset: int, count: int) -> None:
         os.close(null)
 
 
-def _pieces(stored: StoredObject, span: Span, threads: DeviceThreads) -> Iterator[bytes]:
+def _pieces(stored: StoredObject, span: ByteSpan, threads: DeviceThreads) -> Iterator[bytes]:
     offset = span.start
     while offset < span.stop:
         data = threads.read_short(stored.address.device, stored.body.pread, min(READ_BYTES, span.stop - offset), offset)

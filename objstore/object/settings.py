@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, Settings, boolean, decimal, number, setting, text
+from objstore.config.settings import Settings, SettingType, boolean, decimal, number, setting, text
 from objstore.runtime.disk.devices import Reserve
 
-_reserve = Kind(Reserve.parse, "bytes, or a percentage such as 1%")
-_header_names = Kind(
+_reserve = SettingType(Reserve.parse, "bytes, or a percentage such as 1%")
+_header_names = SettingType(
     lambda value: tuple(dict.fromkeys(name.strip().lower() for name in value.split(",") if name.strip())),
     "header names separated by commas",
 )
-_yes_no_unset = Kind(
+_yes_no_unset = SettingType(
     lambda value: None if not value else boolean.parse(value), "yes, no, or nothing (serve everything)"
 )
 

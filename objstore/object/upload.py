@@ -20,10 +20,10 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.runtime.green import Job
+from objstore.runtime.green import ThreadJob
 from objstore.storage.engine import Engine, Writer
 from objstore.storage.files.layout import ObjectAddress
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -47,7 +47,7 @@ KEPT_BYTES = 32 << 20
 """The limit on the memory of idle buffers. It is enough for four large uploads."""
 
 
-class Blocks:
+class BufferPool:
     """A pool of page-aligned buffers. Allocating fresh memory costs more than receiving into it and writing it.
 
     large_at_once: The number of uploads that may use large buffers at the same time.
@@ -100,10 +100,10 @@ def _pages(size_bytes: int) -> memoryview:
     return memoryview(memory)
 
 
-BLOCKS = Blocks()
+BLOCKS = BufferPool()
 
 
-class Intake:
+class UploadReceiver:
     """One upload. Call copy() once and then commit(). Leaving the `with` block before the commit discards the data.
 
     length: The expected number of bytes, or None if it is unknown.
@@ -187,7 +187,7 @@ class Intake:
             raise BodyTooLarge(self._length)
 
     def commit(
-        self, timestamp: Timestamp, headers: Mapping[str, str], next_part_power: int | None, order: Order
+        self, timestamp: Timestamp, headers: Mapping[str, str], next_part_power: int | None, order: WriteOrder
     ) -> None:
         """Durably stores the received body as the object.
 
@@ -248,7 +248,7 @@ class Intake:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         next_part_power: int | None,
-        order: Order,
+        order: WriteOrder,
     ) -> None:
         self._engine.store(
             self._address, data, self._crc, timestamp, headers,
@@ -261,7 +261,7 @@ class Intake:
         timestamp: Timestamp,
         headers: Mapping[str, str],
         next_part_power: int | None,
-        order: Order,
+        order: WriteOrder,
     ) -> None:
         writer.commit(timestamp, headers, next_part_power=next_part_power, order=order)
 
@@ -282,7 +282,7 @@ class Intake:
             raise
 
 
-def _wait_out(job: Job[None]) -> None:
+def _wait_out(job: ThreadJob[None]) -> None:
     """Waits for a job to end, and ignores its result."""
     try:
         job.join()

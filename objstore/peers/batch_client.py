@@ -14,10 +14,10 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.runtime.concurrency.bounded_map import several
-from objstore.wire.batch import ANSWER_BYTES, METHOD, REQUESTS_AT_MOST, Item, parse_answer, question
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.batch import METHOD, REQUESTS_AT_MOST, RESPONSE_BYTES, BatchItem, encode_request, parse_response
 
 RETRY_BATCH_S = 600.0
 ONE_BY_ONE = 8
@@ -25,18 +25,18 @@ ONE_BY_ONE = 8
 _NOT_UNDERSTOOD = frozenset({HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
 
 Address = tuple[str, int]
-Answer = Reply | NodeFailure
+QueryResult = Reply | NodeFailure
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class ObjectQuery:
     """One request about an object.
 
     method: One of METHODS in wire/batch.py.
     path: The percent-encoded path after the drive, starting with the partition.
     """
 
-    node: Node
+    node: ReplicaLocation
     method: str
     path: str
     headers: Headers = ()
@@ -50,10 +50,10 @@ class BatchClient:
         self._monotonic = monotonic
         self._refused_until: dict[Address, float] = {}
 
-    def ask(self, questions: Sequence[Question]) -> list[Answer]:
+    def ask(self, questions: Sequence[ObjectQuery]) -> list[QueryResult]:
         """Returns the result of each query, in order."""
         pieces = _by_server(questions)
-        found = several(len(pieces), lambda slots: self._query_server([questions[slot] for slot in slots]), pieces)
+        found = bounded_map(len(pieces), lambda slots: self._query_server([questions[slot] for slot in slots]), pieces)
         results = {
             slot: response
             for slots, some in zip(pieces, found, strict=True)
@@ -61,23 +61,23 @@ class BatchClient:
         }
         return [results[slot] for slot in range(len(questions))]
 
-    def _query_server(self, queries: Sequence[Question]) -> list[Answer]:
+    def _query_server(self, queries: Sequence[ObjectQuery]) -> list[QueryResult]:
         """Sends the queries for one server, which must fit into one request."""
         found = self._batch(queries) if len(queries) > 1 and self._may_support_batch(queries[0].node) else None
-        return several(ONE_BY_ONE, self._query_singly, queries) if found is None else found
+        return bounded_map(ONE_BY_ONE, self._query_singly, queries) if found is None else found
 
-    def _query_singly(self, each: Question) -> Answer:
+    def _query_singly(self, each: ObjectQuery) -> QueryResult:
         return self._client.ask(each.node, each.method, each.path, each.headers)
 
-    def _may_support_batch(self, node: Node) -> bool:
+    def _may_support_batch(self, node: ReplicaLocation) -> bool:
         return self._refused_until.get(node.replication_address, 0.0) <= self._monotonic()
 
-    def _batch(self, queries: Sequence[Question]) -> list[Answer] | None:
+    def _batch(self, queries: Sequence[ObjectQuery]) -> list[QueryResult] | None:
         """Sends one BATCH request. Returns None if the server does not support it."""
         first = queries[0].node
         partition = queries[0].path.split("/", 2)[1]
-        body = question([_item(each) for each in queries])
-        response = self._client.ask(first, METHOD, f"/{partition}", body=body, answer_bytes_max=ANSWER_BYTES)
+        body = encode_request([_item(each) for each in queries])
+        response = self._client.ask(first, METHOD, f"/{partition}", body=body, answer_bytes_max=RESPONSE_BYTES)
         if isinstance(response, NodeFailure):
             return [response] * len(queries)
         if response.status in _NOT_UNDERSTOOD:
@@ -86,18 +86,18 @@ class BatchClient:
         if response.status != HTTPStatus.OK:
             return [Reply(each.node, response.status, response.headers, response.body) for each in queries]
         try:
-            found = parse_answer(response.body, len(queries))
+            found = parse_response(response.body, len(queries))
         except ValueError as error:
             return [NodeFailure.of_lie(first, f"{METHOD}: {error}")] * len(queries)
         return [Reply(each.node, status, headers) for each, (status, headers) in zip(queries, found, strict=True)]
 
 
-def _item(each: Question) -> Item:
+def _item(each: ObjectQuery) -> BatchItem:
     target = BackendRequest(each.method, each.path, ()).target(each.node)
-    return Item(each.method, target, {lowered(name): value for name, value in each.headers})
+    return BatchItem(each.method, target, {lowered(name): value for name, value in each.headers})
 
 
-def _by_server(queries: Sequence[Question]) -> list[list[int]]:
+def _by_server(queries: Sequence[ObjectQuery]) -> list[list[int]]:
     """Returns the indexes of the queries, grouped by server address into batches that fit into one request."""
     found: dict[Address, list[int]] = {}
     for slot, each in enumerate(queries):

@@ -12,14 +12,14 @@ from email.utils import parsedate
 from statistics import median
 
 from objstore.peers.node_client import NodeClient, Reply
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 
 ASKED_AT_MOST = 16
 TOLERANCE_S = 2.0
 """A Date is up to a second old, and the response takes time to arrive."""
 
 
-def seconds_ahead(client: NodeClient, nodes: Iterable[Node], now_s: Callable[[], float]) -> float:
+def seconds_ahead(client: NodeClient, nodes: Iterable[ReplicaLocation], now_s: Callable[[], float]) -> float:
     """Returns the seconds by which the local clock is ahead of the median of the servers' clocks.
 
     Returns 0 if it is not ahead by more than TOLERANCE_S, or if no server responds.

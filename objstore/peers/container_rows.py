@@ -12,7 +12,7 @@ from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.peers.node_client import NodeClient, Reply
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.container_update import ACCEPTS_REDIRECT, Redirect, redirect_of
 
 RETRY_UPDATE_S = 600.0
@@ -25,7 +25,7 @@ UPDATE_NOT_UNDERSTOOD = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class RowResponse:
     """The result of sending rows. status is 0 if there was no response; redirect is set for a valid 301."""
 
     status: int
@@ -36,7 +36,7 @@ class Answer:
         return 200 <= self.status < 300
 
 
-NO_ANSWER = Answer(0)
+NO_RESPONSE = RowResponse(0)
 
 
 class ContainerRows:
@@ -48,11 +48,13 @@ class ContainerRows:
         self._refused_until: dict[tuple[str, int], float] = {}
         self._takes_many: set[tuple[str, int]] = set()
 
-    def may_take_many(self, node: Node) -> bool:
+    def may_take_many(self, node: ReplicaLocation) -> bool:
         """Returns whether UPDATE is worth trying on this server."""
         return self._refused_until.get(node.replication_address, 0.0) <= self._monotonic()
 
-    def send(self, node: Node, partition: int, op: str, path: str, headers: Mapping[str, str]) -> Answer:
+    def send(
+        self, node: ReplicaLocation, partition: int, op: str, path: str, headers: Mapping[str, str]
+    ) -> RowResponse:
         """Sends one row.
 
         path: account/container/object, as text.
@@ -60,17 +62,17 @@ class ContainerRows:
         """
         reply = self._calls.ask(node, op, quoted(f"/{partition}/{path}"), _lines({**headers, **ACCEPTS_REDIRECT}))
         if not isinstance(reply, Reply):
-            return NO_ANSWER
+            return NO_RESPONSE
         is_redirected = reply.status == HTTPStatus.MOVED_PERMANENTLY
-        return Answer(reply.status, redirect_of(reply.headers) if is_redirected else None)
+        return RowResponse(reply.status, redirect_of(reply.headers) if is_redirected else None)
 
     def send_many(
-        self, node: Node, partition: int, container_path: str, headers: Mapping[str, str], body: bytes
-    ) -> Answer | None:
+        self, node: ReplicaLocation, partition: int, container_path: str, headers: Mapping[str, str], body: bytes
+    ) -> RowResponse | None:
         """Sends rows of one container in one atomic UPDATE. Returns None if they must be sent singly instead."""
         reply = self._calls.ask(node, "UPDATE", quoted(f"/{partition}/{container_path}"), _lines(headers), body)
         if not isinstance(reply, Reply):
-            return NO_ANSWER
+            return NO_RESPONSE
         address = node.replication_address
         if reply.status == HTTPStatus.ACCEPTED:
             self._takes_many.add(address)
@@ -79,7 +81,7 @@ class ContainerRows:
                 self._refused_until[address] = self._monotonic() + RETRY_UPDATE_S
             # The server may have rejected a single row, and would then accept the others on their own.
             return None
-        return Answer(reply.status)
+        return RowResponse(reply.status)
 
 
 def _lines(headers: Mapping[str, str]) -> list[tuple[str, str]]:

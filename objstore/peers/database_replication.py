@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from objstore.core.change_tokens import UNSETTLED
+from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import BadRequest
 from objstore.core.names import quoted
 from objstore.db import metadata as meta
@@ -23,8 +23,8 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
-from objstore.ring.model import Node
-from objstore.runtime.net.listen import shown
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.net.listen import format_address
 from objstore.wire.replication import change_tokens
 from objstore.wire.replication import replicate_database as wire
 from objstore.wire.shard_range import ShardRange, shard_range_of
@@ -33,17 +33,17 @@ REPLY_BYTES_MAX = 16 * 1024 * 1024
 """The largest response to `sync`. A container's metadata is far smaller."""
 RANGES_BYTES_MAX = 64 * 1024 * 1024
 """The largest response to `get_shard_ranges`, enough for about 100,000 ranges."""
-CATCH_UP_S = 30.0
+BACKFILL_TIMEOUT_S = 30.0
 """The timeout of a backfill request. The peer pushes databases for some seconds, and then finishes the last one."""
 FILE_TIMEOUT_S = 300.0
 """The timeout for a peer that checks and merges a whole file."""
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class DatabaseLocation:
     """The location of a database replica: its drive, its partition and its hash."""
 
-    node: Node
+    node: ReplicaLocation
     partition: int
     hash: str
 
@@ -52,21 +52,21 @@ class Place:
         return f"/{self.partition}/{self.hash}"
 
     def __str__(self) -> str:
-        return f"{shown(self.node.replication_address)}/{self.node.name}"
+        return f"{format_address(self.node.replication_address)}/{self.node.name}"
 
 
 @dataclass(frozen=True, slots=True)
-class Missing:
+class DatabaseMissing:
     """The peer has no such database."""
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class CallSucceeded:
     """The peer has executed the call."""
 
 
 @dataclass(frozen=True, slots=True)
-class Replica:
+class SyncResponse:
     """The response to `sync`.
 
     point: The last local ROWID that the peer has merged.
@@ -75,10 +75,10 @@ class Replica:
     is_ours: Whether the peer is an objstore server.
     """
 
-    state: wire.State
+    state: wire.DatabaseState
     point: int
     shard_max_row: int
-    stamp: bytes = UNSETTLED
+    stamp: bytes = UNSTABLE
     is_ours: bool = False
 
 
@@ -100,41 +100,45 @@ class DatabasePeers:
         )
 
     def sync(
-        self, place: Place, arguments: Sequence[Any], names: tuple[str, str | None]
-    ) -> Replica | Missing | NodeFailure:
+        self, place: DatabaseLocation, arguments: Sequence[Any], names: tuple[str, str | None]
+    ) -> SyncResponse | DatabaseMissing | NodeFailure:
         """Sends the local state and returns the peer's, which must belong to `names` (account, container)."""
         response = self._call(place, ["sync", *arguments], REPLY_BYTES_MAX, more=(change_tokens.WANTED,))
         if isinstance(response, Reply):
             try:
-                is_ours = change_tokens.STAMP in response.headers
+                is_ours = change_tokens.CHANGE_TOKEN in response.headers
                 found = _replica(response.body, names)
-                return replace(found, stamp=change_tokens.stamp_in(response.headers), is_ours=is_ours)
+                return replace(found, stamp=change_tokens.token_in(response.headers), is_ours=is_ours)
             except (BadRequest, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
                 return NodeFailure(f"the response to sync is not from a replica of this database: {error!r}")
         return response
 
-    def stamps(self, node: Node, partition: int, question: bytes) -> Reply | NodeFailure:
+    def stamps(self, node: ReplicaLocation, partition: int, question: bytes) -> Reply | NodeFailure:
         """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
         return self._client.ask(
             node, "REPLICATE", f"/{partition}", [("Content-Type", change_tokens.CONTENT_TYPE)], question
         )
 
-    def catch_up(self, node: Node, partition: int, headers: Headers, body: bytes) -> Reply | NodeFailure:
+    def catch_up(self, node: ReplicaLocation, partition: int, headers: Headers, body: bytes) -> Reply | NodeFailure:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
-        return self._client.ask(node, "REPLICATE", f"/{partition}", headers, body, answer_s=CATCH_UP_S)
+        return self._client.ask(node, "REPLICATE", f"/{partition}", headers, body, answer_s=BACKFILL_TIMEOUT_S)
 
-    def merge_items(self, place: Place, rows: Sequence[dict[str, Any]], sender_id: str) -> Done | Missing | NodeFailure:
+    def merge_items(
+        self, place: DatabaseLocation, rows: Sequence[dict[str, Any]], sender_id: str
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         return self._execute(place, ["merge_items", rows, sender_id])
 
-    def merge_syncs(self, place: Place, points: Sequence[dict[str, Any]]) -> Done | Missing | NodeFailure:
+    def merge_syncs(
+        self, place: DatabaseLocation, points: Sequence[dict[str, Any]]
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         return self._execute(place, ["merge_syncs", points])
 
     def merge_shard_ranges(
-        self, place: Place, ranges: Sequence[ShardRange], sender_id: str
-    ) -> Done | Missing | NodeFailure:
+        self, place: DatabaseLocation, ranges: Sequence[ShardRange], sender_id: str
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         return self._execute(place, ["merge_shard_ranges", [item._asdict() for item in ranges], sender_id])
 
-    def shard_ranges(self, place: Place) -> list[ShardRange] | Missing | NodeFailure:
+    def shard_ranges(self, place: DatabaseLocation) -> list[ShardRange] | DatabaseMissing | NodeFailure:
         response = self._call(place, ["get_shard_ranges"], RANGES_BYTES_MAX)
         if not isinstance(response, Reply):
             return response
@@ -146,50 +150,60 @@ class DatabasePeers:
         except (ValueError, BadRequest, RecursionError) as error:
             return NodeFailure(f"the peer's shard ranges are invalid: {error}")
 
-    def complete_rsync(self, place: Place, temporary: str, final_name: str) -> Done | Missing | NodeFailure:
+    def complete_rsync(
+        self, place: DatabaseLocation, temporary: str, final_name: str
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         """Makes the file in the peer's tmp/ its database. DatabaseMissing means that it has one, or lacks the file."""
         return self._execute(place, ["complete_rsync", temporary, final_name], FILE_TIMEOUT_S)
 
-    def rsync_then_merge(self, place: Place, temporary: str, final_name: str) -> Done | Missing | NodeFailure:
+    def rsync_then_merge(
+        self, place: DatabaseLocation, temporary: str, final_name: str
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         """Makes the peer merge its rows into the file in its tmp/, which then replaces its database."""
         return self._execute(place, ["rsync_then_merge", temporary, final_name], FILE_TIMEOUT_S)
 
-    def upload(self, place: Place, temporary: str, offset: int, data: bytes) -> Done | Missing | NodeFailure:
+    def upload(
+        self, place: DatabaseLocation, temporary: str, offset: int, data: bytes
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         """Sends a piece of a file to the peer's tmp/, in order from offset 0. Only objstore's servers support this."""
-        response = self._send(place, "REPLICATE", place.path, wire.Piece(temporary, offset).headers(), data)
-        return Done() if isinstance(response, Reply) else response
+        response = self._send(place, "REPLICATE", place.path, wire.FilePiece(temporary, offset).headers(), data)
+        return CallSucceeded() if isinstance(response, Reply) else response
 
-    def put(self, place: Place, path: str, headers: Sequence[tuple[str, str]]) -> Done | Missing | NodeFailure:
+    def put(
+        self, place: DatabaseLocation, path: str, headers: Sequence[tuple[str, str]]
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         """Sends an ordinary PUT, which every server supports. `path` is /account[/container], as text."""
         response = self._send(place, "PUT", quoted(f"/{place.partition}{path}"), headers)
-        return Done() if isinstance(response, Reply) else response
+        return CallSucceeded() if isinstance(response, Reply) else response
 
-    def _execute(self, place: Place, call: list[Any], timeout_s: float | None = None) -> Done | Missing | NodeFailure:
+    def _execute(
+        self, place: DatabaseLocation, call: list[Any], timeout_s: float | None = None
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         response = self._call(place, call, REPLY_BYTES_MAX, timeout_s)
-        return Done() if isinstance(response, Reply) else response
+        return CallSucceeded() if isinstance(response, Reply) else response
 
     def _call(
         self,
-        place: Place,
+        place: DatabaseLocation,
         call: list[Any],
         reply_bytes_max: int,
         timeout_s: float | None = None,
         more: Sequence[tuple[str, str]] = (),
-    ) -> Reply | Missing | NodeFailure:
+    ) -> Reply | DatabaseMissing | NodeFailure:
         body = wire.encode(*call)
         headers = [("Content-Type", "application/json"), *more]
         return self._send(place, "REPLICATE", place.path, headers, body, timeout_s, reply_bytes_max)
 
     def _send(
         self,
-        place: Place,
+        place: DatabaseLocation,
         method: str,
         path: str,
         headers: Sequence[tuple[str, str]],
         body: bytes = b"",
         timeout_s: float | None = None,
         reply_bytes_max: int = REPLY_BYTES_MAX,
-    ) -> Reply | Missing | NodeFailure:
+    ) -> Reply | DatabaseMissing | NodeFailure:
         """Sends a request. Returns a Reply only for a 2xx status."""
         response = self._client.ask(
             place.node, method, path, headers, body, answer_s=timeout_s, answer_bytes_max=reply_bytes_max
@@ -199,15 +213,15 @@ class DatabasePeers:
         if response.is_success:
             return response
         if response.status == HTTPStatus.NOT_FOUND:
-            return Missing()
+            return DatabaseMissing()
         return NodeFailure.of_status(place.node, response.status, method)
 
 
-def _replica(body: bytes, names: tuple[str, str | None]) -> Replica:
+def _replica(body: bytes, names: tuple[str, str | None]) -> SyncResponse:
     """Parses the response to `sync`. Raises BadRequest, ValueError, TypeError, KeyError or AttributeError."""
     reply = json.loads(body)
     if (reply["account"], reply.get("container")) != names:
         raise ValueError(f"it names {reply['account']!r} {reply.get('container')!r} instead of {names!r}")
     fields = {name: reply[name] for name in (wire.STATE if names[1] is not None else wire.STATE[: wire.OF_ALL])}
     state = wire.state_of(fields, meta.parse(reply["metadata"]))
-    return Replica(state, wire.row_id(reply["point"]), wire.row_id(reply.get("shard_max_row", -1)))
+    return SyncResponse(state, wire.row_id(reply["point"]), wire.row_id(reply.get("shard_max_row", -1)))

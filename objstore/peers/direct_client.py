@@ -17,19 +17,19 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.container_info import RECORD_POLICY, is_sharded
 from objstore.wire.request import OF_A_DAEMON, POLICY_INDEX, of_policy
 
 PAGE_BYTES_MAX = 64 * 1024 * 1024
 """This exceeds a listing of 10,000 fully escaped names of 1,024 bytes."""
-NO_ANSWER = 0
+NO_RESPONSE = 0
 
 Headers = Sequence[tuple[str, str]]
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class NamePage:
     """One page of a container listing.
 
     names: The object names in order; empty at the end of the listing.
@@ -58,8 +58,14 @@ class DirectClient:
         self._client.close()
 
     def page(
-        self, node: Node, partition: int, account: str, container: str, marker: str, policy_index: int | None = None
-    ) -> Page | int:
+        self,
+        node: ReplicaLocation,
+        partition: int,
+        account: str,
+        container: str,
+        marker: str,
+        policy_index: int | None = None,
+    ) -> NamePage | int:
         """Returns the names after a marker, or else the status, which is NO_RESPONSE for an invalid response too.
 
         policy_index: The policy whose rows are listed; None for the container's own.
@@ -69,21 +75,21 @@ class DirectClient:
         path = quoted(f"/{partition}/{account}/{container}") + query
         response = self._client.ask(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
         if isinstance(response, NodeFailure):
-            return NO_ANSWER
+            return NO_RESPONSE
         if response.status != HTTPStatus.OK:
             return response.status
         try:
             return _page(response)
         except (ValueError, TypeError, KeyError, RecursionError):
-            return NO_ANSWER
+            return NO_RESPONSE
 
-    def delete(self, node: Node, partition: int, path: str, headers: Headers) -> int:
+    def delete(self, node: ReplicaLocation, partition: int, path: str, headers: Headers) -> int:
         """Returns the status of a DELETE, or NO_RESPONSE. `path` is /account/container[/object], as text."""
         response = self._client.ask(node, "DELETE", quoted(f"/{partition}{path}"), headers)
-        return response.status if isinstance(response, Reply) else NO_ANSWER
+        return response.status if isinstance(response, Reply) else NO_RESPONSE
 
 
-def _page(reply: Reply) -> Page:
+def _page(reply: Reply) -> NamePage:
     """Parses a listing. Raises ValueError, TypeError or KeyError."""
     items: Any = json.loads(reply.body)
     if not isinstance(items, list):
@@ -92,4 +98,4 @@ def _page(reply: Reply) -> Page:
     if not all(isinstance(name, str) and name for name in names):
         raise ValueError("not names")
     index = reply.headers.get(RECORD_POLICY) or reply.headers.get(POLICY_INDEX, "0")
-    return Page(names, int(index), is_sharded(reply.headers))
+    return NamePage(names, int(index), is_sharded(reply.headers))

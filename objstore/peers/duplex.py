@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from urllib.parse import quote
 
-from objstore.http.client.api import LAST_CHUNK, BadResponse, Connection, PeerBroken, chunk_head
+from objstore.http.client.api import LAST_CHUNK, BadResponse, PeerBroken, PeerConnection, chunk_head
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import Caller
+from objstore.peers.exchange import BackendCaller
 from objstore.peers.failure import NodeFailure
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 
 _GATHER_BYTES = 65536
 _LINE_BYTES = 65536
 
 
-class Dialogue:
+class DuplexRequest:
     """One open duplex request. `sent` counts the body bytes sent so far."""
 
-    def __init__(self, connection: Connection, timeout_s: float) -> None:
+    def __init__(self, connection: PeerConnection, timeout_s: float) -> None:
         self._connection = connection
         self._timeout_s = timeout_s
         self._gathered: list[bytes] = []
@@ -78,9 +78,14 @@ class Dialogue:
             self._connection.close()
 
 
-def open_dialogue(
-    caller: Caller, node: Node, method: str, path: str, headers: Sequence[tuple[str, str]], timeout_s: float
-) -> Dialogue | NodeFailure:
+def open_duplex(
+    caller: BackendCaller,
+    node: ReplicaLocation,
+    method: str,
+    path: str,
+    headers: Sequence[tuple[str, str]],
+    timeout_s: float,
+) -> DuplexRequest | NodeFailure:
     """Sends the request head and waits for a 200.
 
     The request gets a new connection, because an idle one may be dead and the request cannot be replayed.
@@ -104,8 +109,8 @@ def open_dialogue(
     if head.status != HTTPStatus.OK:
         connection.close()
         return NodeFailure.of_status(node, head.status, method)
-    return Dialogue(connection, timeout_s)
+    return DuplexRequest(connection, timeout_s)
 
 
-def node_target(node: Node, path: str) -> str:
+def node_target(node: ReplicaLocation, path: str) -> str:
     return f"/{quote(node.name)}{path}"

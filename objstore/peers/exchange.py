@@ -16,10 +16,10 @@ from functools import lru_cache
 from typing import NamedTuple, Protocol, cast
 from urllib.parse import quote
 
-from objstore.http.client.api import BadResponse, Connection, PeerBroken, PeerError, ResponseHead
+from objstore.http.client.api import BadResponse, PeerBroken, PeerConnection, PeerError, ResponseHead
 from objstore.http.client.times_line import TimesCall
 from objstore.http.status import HTTPStatus
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.consistency.times import TIMES
 
@@ -36,9 +36,9 @@ SMALL_BODY_BYTES = 65536
 class Pool(Protocol):
     """The part of http.client.ConnectionPool that an exchange uses. Tests script it (tests.support.peers)."""
 
-    def connect(self, host: str, port: int, timeout_s: float) -> Connection: ...
+    def connect(self, host: str, port: int, timeout_s: float) -> PeerConnection: ...
 
-    def connect_new(self, host: str, port: int, timeout_s: float) -> Connection: ...
+    def connect_new(self, host: str, port: int, timeout_s: float) -> PeerConnection: ...
 
     def times_call(self, host: str, port: int, timeout_s: float) -> TimesCall | None: ...
 
@@ -51,7 +51,7 @@ class BackendRequest(NamedTuple):
     headers: Sequence[tuple[str, str]]
     body: bytes = b""
 
-    def target(self, node: Node) -> str:
+    def target(self, node: ReplicaLocation) -> str:
         return _device_prefix(node.name) + self.path
 
 
@@ -61,7 +61,7 @@ def _device_prefix(device: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class LocalResponse:
     """A complete response from a local read. It has the methods of a Connection that are used after the head."""
 
     head: ResponseHead
@@ -77,37 +77,39 @@ class Found:
     def abort(self) -> None: ...
 
 
-class Finder(Protocol):
+class LocalReader(Protocol):
     """A reader that can produce a response without a request to the server (peers/local/objects.py)."""
 
-    def has(self, node: Node) -> bool:
+    def has(self, node: ReplicaLocation) -> bool:
         """Returns whether the reader may be able to respond for this replica."""
 
-    def answer(self, node: Node, request: BackendRequest) -> Found | None: ...
+    def answer(self, node: ReplicaLocation, request: BackendRequest) -> LocalResponse | None: ...
 
-    def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
+    def agreed(
+        self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
+    ) -> tuple[ReplicaLocation, LocalResponse] | None:
         """Returns one replica's response, if `count` of these replicas are known to have the same version."""
 
 
 @dataclass(frozen=True, slots=True)
-class Caller:
+class BackendCaller:
     """Starts exchanges with servers, over the replication network if use_replication is passed."""
 
     pool: Pool
     connect_timeout_s: float
     send_timeout_s: float
-    finder: Finder | None = None
+    finder: LocalReader | None = None
 
     def start(
         self,
-        node: Node,
+        node: ReplicaLocation,
         request: BackendRequest,
         *,
         slot: int = 0,
         interim: bool = False,
         use_replication: bool = False,
-    ) -> Exchange:
-        exchange = Exchange(node, slot=slot, interim=interim)
+    ) -> BackendExchange:
+        exchange = BackendExchange(node, slot=slot, interim=interim)
         if self.finder is not None and not use_replication and (found := self.finder.answer(node, request)) is not None:
             exchange.settle(request, found)
             return exchange
@@ -116,14 +118,16 @@ class Caller:
         exchange.send(request)
         return exchange
 
-    def connect(self, node: Node, *, slot: int = 0, interim: bool = False, use_replication: bool = False) -> Exchange:
+    def connect(
+        self, node: ReplicaLocation, *, slot: int = 0, interim: bool = False, use_replication: bool = False
+    ) -> BackendExchange:
         """Returns an exchange that has connected or failed, and has not sent anything yet."""
-        exchange = Exchange(node, slot=slot, interim=interim)
+        exchange = BackendExchange(node, slot=slot, interim=interim)
         exchange.connect(self, node.replication_address if use_replication else node.address)
         return exchange
 
 
-class Exchange:
+class BackendExchange:
     """One request and its response. `slot` is the caller's number for it.
 
     After the exchange has completed with a head, read the body and release() the connection.
@@ -142,19 +146,19 @@ class Exchange:
         "_wants_interim",
     )
 
-    def __init__(self, node: Node, *, slot: int, interim: bool) -> None:
+    def __init__(self, node: ReplicaLocation, *, slot: int, interim: bool) -> None:
         self.node = node
         self.slot = slot
         self.head: ResponseHead | None = None
         self.failure: PeerError | None = None
         self.started_s = green.monotonic()
         self._request: BackendRequest | None = None
-        self._connection: Connection | TimesCall | None = None
-        self._caller: Caller | None = None
+        self._connection: PeerConnection | TimesCall | None = None
+        self._caller: BackendCaller | None = None
         self._address = ("", 0)
         self._wants_interim = interim
 
-    def connect(self, caller: Caller, address: tuple[str, int], *, is_times: bool = False) -> None:
+    def connect(self, caller: BackendCaller, address: tuple[str, int], *, is_times: bool = False) -> None:
         """Opens the connection. With is_times, the connection may carry only a TIMES request."""
         self._caller = caller
         self._address = address
@@ -177,9 +181,9 @@ class Exchange:
         except PeerError as error:
             self._failed(error)
 
-    def settle(self, request: BackendRequest, found: Found) -> None:
+    def settle(self, request: BackendRequest, found: LocalResponse) -> None:
         """Completes the exchange with a local response, instead of connect() and send()."""
-        self._request, self._connection, self.head = request, cast(Connection, found), found.head
+        self._request, self._connection, self.head = request, cast(PeerConnection, found), found.head
 
     @property
     def request(self) -> BackendRequest:
@@ -187,9 +191,9 @@ class Exchange:
         return self._request
 
     @property
-    def connection(self) -> Connection:
+    def connection(self) -> PeerConnection:
         assert self._connection is not None, "the exchange has failed"
-        return cast(Connection, self._connection)
+        return cast(PeerConnection, self._connection)
 
     @property
     def is_settled(self) -> bool:
@@ -260,7 +264,7 @@ class Exchange:
             self._connection.abort()
         self.head, self.failure = None, error
 
-    def _send(self, connection: Connection | TimesCall) -> None:
+    def _send(self, connection: PeerConnection | TimesCall) -> None:
         assert self._caller is not None
         self._connection = connection
         request = self.request
@@ -291,7 +295,7 @@ class Exchange:
         self.failure = error
 
 
-def wait_for_some(exchanges: Sequence[Exchange], deadline_s: float) -> list[Exchange]:
+def wait_for_some(exchanges: Sequence[BackendExchange], deadline_s: float) -> list[BackendExchange]:
     """Waits for exchanges to complete and returns them. Returns [] if the deadline (green.monotonic) passes first."""
     is_over = not exchanges
     while True:

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from objstore.http.client.api import ConnectTimedOut, PeerTimedOut
 from objstore.http.status import HTTPStatus
-from objstore.ring.model import Node
-from objstore.runtime.net.listen import shown
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.net.listen import format_address
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,19 +31,19 @@ class NodeFailure:
         return self.status == HTTPStatus.INSUFFICIENT_STORAGE
 
     @classmethod
-    def of_status(cls, node: Node, status: int, what: str) -> NodeFailure:
+    def of_status(cls, node: ReplicaLocation, status: int, what: str) -> NodeFailure:
         return cls(f"{name_of(node)}: {what} returned status {status}", status)
 
     @classmethod
-    def of_error(cls, node: Node, error: Exception) -> NodeFailure:
+    def of_error(cls, node: ReplicaLocation, error: Exception) -> NodeFailure:
         is_timeout = isinstance(error, (ConnectTimedOut, PeerTimedOut))
         return cls(f"{name_of(node)}: {error}", is_timeout=is_timeout)
 
     @classmethod
-    def of_lie(cls, node: Node, what: str) -> NodeFailure:
+    def of_lie(cls, node: ReplicaLocation, what: str) -> NodeFailure:
         return cls(f"{name_of(node)}: invalid response: {what}", is_lie=True)
 
 
-def name_of(node: Node) -> str:
+def name_of(node: ReplicaLocation) -> str:
     """Returns ip:port/device on the replication network."""
-    return f"{shown(node.replication_address)}/{node.name}"
+    return f"{format_address(node.replication_address)}/{node.name}"

@@ -21,13 +21,13 @@ from typing import Protocol
 
 from objstore.http.client.api import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.status import is_success
-from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
 from objstore.peers.failure import NodeFailure, name_of
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 
-ANSWER_BYTES_MAX = 1 << 20
-BODY_PATIENCE = 6
+RESPONSE_BYTES_MAX = 1 << 20
+BODY_TIMEOUT_FACTOR = 6
 """The time for a whole body, as a multiple of answer_s. A peer that trickles data must not hold a daemon forever."""
 REFUSAL_S = 0.1
 """A connection that fails sooner than this was refused by a node that is up."""
@@ -49,7 +49,7 @@ class Timeouts:
 class Reply:
     """A server's response, with any status. Header names are in lower case."""
 
-    node: Node
+    node: ReplicaLocation
     status: int
     headers: dict[str, str]
     body: bytes = b""
@@ -88,7 +88,7 @@ class NodeClient:
         self._timeouts = timeouts
         self._unresponsive = unresponsive
         self._pool = pool or ConnectionPool()
-        self._caller = Caller(self._pool, timeouts.connect_s, timeouts.answer_s)
+        self._caller = BackendCaller(self._pool, timeouts.connect_s, timeouts.answer_s)
 
     def close(self) -> None:
         """Closes idle connections."""
@@ -96,14 +96,14 @@ class NodeClient:
 
     def ask(
         self,
-        node: Node,
+        node: ReplicaLocation,
         method: str,
         path: str,
         headers: Headers = (),
         body: bytes = b"",
         *,
         answer_s: float | None = None,
-        answer_bytes_max: int = ANSWER_BYTES_MAX,
+        answer_bytes_max: int = RESPONSE_BYTES_MAX,
     ) -> Reply | NodeFailure:
         """Sends one request.
 
@@ -117,14 +117,14 @@ class NodeClient:
 
     def ask_all(
         self,
-        nodes: Iterable[Node],
+        nodes: Iterable[ReplicaLocation],
         method: str,
         path: str,
         headers: Headers = (),
         body: bytes = b"",
         *,
         answer_s: float | None = None,
-        answer_bytes_max: int = ANSWER_BYTES_MAX,
+        answer_bytes_max: int = RESPONSE_BYTES_MAX,
     ) -> list[Reply | NodeFailure]:
         """Sends the same request to many replicas at once. Returns one result per replica, in order."""
         answer_s = answer_s or self._timeouts.answer_s
@@ -149,29 +149,29 @@ class NodeClient:
                 exchange.abort(PeerBroken(f"{method} was abandoned"))
         return [result for result in results if result is not None]
 
-    def _skipped(self, node: Node) -> NodeFailure | None:
+    def _skipped(self, node: ReplicaLocation) -> NodeFailure | None:
         if self._unresponsive is not None and self._unresponsive.is_unresponsive(node.replication_address):
             return NodeFailure(f"{name_of(node)}: skipped after a recent timeout", is_timeout=True)
         return None
 
-    def _lines(self, node: Node, method: str, headers: Headers, body: bytes) -> list[tuple[str, str]]:
+    def _lines(self, node: ReplicaLocation, method: str, headers: Headers, body: bytes) -> list[tuple[str, str]]:
         host, port = node.replication_address
         lines = [("Host", f"[{host}]:{port}" if ":" in host else f"{host}:{port}"), *headers, *self._always]
         if body or method not in _BODILESS:
             lines.append(("Content-Length", str(len(body))))
         return lines
 
-    def _started(self, slot: int, node: Node, request: BackendRequest) -> Exchange:
+    def _started(self, slot: int, node: ReplicaLocation, request: BackendRequest) -> BackendExchange:
         return self._caller.start(node, request, slot=slot, use_replication=True)
 
-    def _result(self, exchange: Exchange, answer_s: float, answer_bytes_max: int) -> Reply | NodeFailure:
+    def _result(self, exchange: BackendExchange, answer_s: float, answer_bytes_max: int) -> Reply | NodeFailure:
         head = exchange.head
         if head is not None:
             body = b""
             if head.length == 0:
                 exchange.discard()
             else:
-                with green.deadline(answer_s * BODY_PATIENCE):
+                with green.deadline(answer_s * BODY_TIMEOUT_FACTOR):
                     body = exchange.read_body(answer_s, answer_bytes_max) or b""
             if exchange.failure is None:
                 return Reply(exchange.node, head.status, head.headers, body)

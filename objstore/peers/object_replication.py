@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Headers, NodeClient, Reply
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.replication import change_tokens, replicate_objects, summaries
-from objstore.wire.replication.summaries import Summary
+from objstore.wire.replication.summaries import PartitionSummary
 from objstore.wire.request import of_policy
 
-STAMPS_TIMEOUT_S = 10.0
+TOKENS_TIMEOUT_S = 10.0
 """This is short, because change tokens need no hashing."""
 
 
@@ -35,39 +35,43 @@ class ReplicateCalls:
 
     client: NodeClient
 
-    def suffix_hashes(self, node: Node, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
+    def suffix_hashes(self, node: ReplicaLocation, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
         """Returns the peer's suffix hashes of a partition."""
         response = self._request(node, policy_index, replicate_objects.path(partition), change_tokens.WANTED)
         if isinstance(response, NodeFailure):
             return response
         try:
-            return RemoteHashes(replicate_objects.decode(response.body), change_tokens.stamp_in(response.headers))
+            return RemoteHashes(replicate_objects.decode(response.body), change_tokens.token_in(response.headers))
         except ValueError as error:
             return NodeFailure.of_lie(node, str(error))
 
-    def stamps(self, node: Node, policy_index: int, partition: int, question: bytes) -> Reply | NodeFailure:
+    def stamps(self, node: ReplicaLocation, policy_index: int, partition: int, question: bytes) -> Reply | NodeFailure:
         """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
         headers = [of_policy(policy_index), ("Content-Type", change_tokens.CONTENT_TYPE)]
-        return self.client.ask(node, "REPLICATE", f"/{partition}", headers, question, answer_s=STAMPS_TIMEOUT_S)
+        return self.client.ask(node, "REPLICATE", f"/{partition}", headers, question, answer_s=TOKENS_TIMEOUT_S)
 
-    def summaries(self, node: Node, policy_index: int, partitions: Sequence[int]) -> dict[int, Summary] | NodeFailure:
+    def summaries(
+        self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int]
+    ) -> dict[int, PartitionSummary] | NodeFailure:
         """Returns the summaries that the peer provides, which are none if it does not support the request."""
         headers = [of_policy(policy_index), ("Content-Type", summaries.CONTENT_TYPE)]
         response = self.client.ask(
-            node, "REPLICATE", f"/{partitions[0]}", headers, summaries.question(partitions),
-            answer_bytes_max=replicate_objects.ANSWER_BYTES,
+            node, "REPLICATE", f"/{partitions[0]}", headers, summaries.encode_request(partitions),
+            answer_bytes_max=replicate_objects.RESPONSE_BYTES,
         )  # fmt: skip
         if isinstance(response, NodeFailure):
             return response
-        return summaries.parse_answer(partitions, response.headers, response.body)
+        return summaries.parse_response(partitions, response.headers, response.body)
 
     def catch_up(
-        self, node: Node, policy_index: int, partition: int, headers: Headers, body: bytes
+        self, node: ReplicaLocation, policy_index: int, partition: int, headers: Headers, body: bytes
     ) -> Reply | NodeFailure:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self.client.ask(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
 
-    def rehash(self, node: Node, policy_index: int, partition: str, suffixes: Sequence[str]) -> NodeFailure | None:
+    def rehash(
+        self, node: ReplicaLocation, policy_index: int, partition: str, suffixes: Sequence[str]
+    ) -> NodeFailure | None:
         """Makes the peer rehash these suffixes, after files have been copied there without its knowledge."""
         for start in range(0, len(suffixes), replicate_objects.SUFFIXES_PER_REQUEST):
             some = suffixes[start : start + replicate_objects.SUFFIXES_PER_REQUEST]
@@ -76,9 +80,11 @@ class ReplicateCalls:
                 return response
         return None
 
-    def _request(self, node: Node, policy_index: int, path: str, *more: tuple[str, str]) -> Reply | NodeFailure:
+    def _request(
+        self, node: ReplicaLocation, policy_index: int, path: str, *more: tuple[str, str]
+    ) -> Reply | NodeFailure:
         headers = [of_policy(policy_index), *more]
-        response = self.client.ask(node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.ANSWER_BYTES)
+        response = self.client.ask(node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.RESPONSE_BYTES)
         if isinstance(response, NodeFailure):
             return response
         if response.status != HTTPStatus.OK:

@@ -20,7 +20,7 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.container_rows import UPDATE_NOT_UNDERSTOOD
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts, Unresponsive
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.container_update import ContainerUpdate, update_request
 from objstore.wire.request import OF_A_DAEMON
 
@@ -100,9 +100,14 @@ class QueueRows:
         return _is_majority(nodes, _succeeded(self._send(partition, nodes, row)))
 
     def _remove_some(
-        self, updates: Sequence[ContainerUpdate], partition: int, nodes: Sequence[Node], needed: int, one_by_one: bool
+        self,
+        updates: Sequence[ContainerUpdate],
+        partition: int,
+        nodes: Sequence[ReplicaLocation],
+        needed: int,
+        one_by_one: bool,
     ) -> bool:
-        accepted: list[Node] = []
+        accepted: list[ReplicaLocation] = []
         others = nodes
         if not one_by_one:
             replies = self._send_several(partition, nodes, updates)
@@ -111,42 +116,44 @@ class QueueRows:
         stored = [_succeeded(self._send(partition, others, update)) for update in updates] if others else [[]]
         return all(_replica_count(nodes, [*accepted, *each]) >= needed for each in stored)
 
-    def _send(self, partition: int, nodes: Sequence[Node], update: ContainerUpdate) -> list[Reply | NodeFailure]:
+    def _send(
+        self, partition: int, nodes: Sequence[ReplicaLocation], update: ContainerUpdate
+    ) -> list[Reply | NodeFailure]:
         path = f"/{partition}/{update.account}/{update.container}/{update.obj}"
         return self._request(nodes, update.op, path, update.headers())
 
     def _send_several(
-        self, partition: int, nodes: Sequence[Node], updates: Sequence[ContainerUpdate]
+        self, partition: int, nodes: Sequence[ReplicaLocation], updates: Sequence[ContainerUpdate]
     ) -> list[Reply | NodeFailure]:
         """Sends rows of one container in one UPDATE."""
         path = f"/{partition}/{updates[0].account}/{updates[0].container}"
         return self._request(nodes, "UPDATE", path, *update_request(updates))
 
     def _request(
-        self, nodes: Sequence[Node], method: str, path: str, headers: Mapping[str, str], body: bytes = b""
+        self, nodes: Sequence[ReplicaLocation], method: str, path: str, headers: Mapping[str, str], body: bytes = b""
     ) -> list[Reply | NodeFailure]:
         lines = [(title(name), value) for name, value in headers.items()]
         return self._calls.ask_all(nodes, method, quoted(path), lines, body)
 
-    def _place(self, account: str, container: str) -> tuple[int, Sequence[Node]]:
+    def _place(self, account: str, container: str) -> tuple[int, Sequence[ReplicaLocation]]:
         ring = self._ring()
         partition = ring.partition(self._secrets.digest(account, container))
         return partition, ring.members(partition)
 
 
-def _succeeded(replies: Iterable[Reply | NodeFailure]) -> list[Node]:
+def _succeeded(replies: Iterable[Reply | NodeFailure]) -> list[ReplicaLocation]:
     return [reply.node for reply in replies if isinstance(reply, Reply) and reply.is_success]
 
 
-def _accepted(replies: Iterable[Reply | NodeFailure]) -> list[Node]:
+def _accepted(replies: Iterable[Reply | NodeFailure]) -> list[ReplicaLocation]:
     return [reply.node for reply in replies if isinstance(reply, Reply) and reply.status == HTTPStatus.ACCEPTED]
 
 
-def _replica_count(members: Sequence[Node], stored: Collection[Node]) -> int:
+def _replica_count(members: Sequence[ReplicaLocation], stored: Collection[ReplicaLocation]) -> int:
     """Returns the number of replicas whose members are all in `stored`."""
     slots = {node: node.index if node.shares is None else node.shares for node in members}
     return len(set(slots.values()) - {slot for node, slot in slots.items() if node not in stored})
 
 
-def _is_majority(members: Sequence[Node], stored: Collection[Node]) -> bool:
+def _is_majority(members: Sequence[ReplicaLocation], stored: Collection[ReplicaLocation]) -> bool:
     return 2 * _replica_count(members, stored) > _replica_count(members, members)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-LEFT_ALONE_S = 10.0
+SKIP_S = 10.0
 
 Address = tuple[str, int]
 
@@ -24,4 +24,4 @@ class RecentTimeouts:
         return self._until.get(address, 0.0) > self._monotonic()
 
     def note_timeout(self, address: Address) -> None:
-        self._until[address] = self._monotonic() + LEFT_ALONE_S
+        self._until[address] = self._monotonic() + SKIP_S

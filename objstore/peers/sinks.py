@@ -14,19 +14,19 @@ from itertools import islice
 
 from objstore.http.client.api import PIECES_AT_MOST, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import Exchange
+from objstore.peers.exchange import BackendExchange
 from objstore.runtime import green
 from objstore.wire.object_put import Offers
 
 Piece = bytes | memoryview
 
 
-class Sink:
+class UploadSink:
     """One recipient of the body. Its exchange has completed with 100 Continue."""
 
     __slots__ = ("exchange", "offers", "_backlog", "_progress_s")
 
-    def __init__(self, exchange: Exchange, offers: Offers) -> None:
+    def __init__(self, exchange: BackendExchange, offers: Offers) -> None:
         self.exchange = exchange
         self.offers = offers
         self._backlog: deque[Piece] = deque()
@@ -64,16 +64,16 @@ class Sink:
             self._backlog.popleft()
 
 
-class Sinks:
+class UploadSinks:
     """The sinks of one upload, which fails if fewer than `needed` remain. on_lost is called for each dropped sink."""
 
     def __init__(
         self,
-        sinks: Sequence[Sink],
+        sinks: Sequence[UploadSink],
         needed: int,
         stall_s: float,
         patience_s: float,
-        on_lost: Callable[[Sink, PeerError], None],
+        on_lost: Callable[[UploadSink, PeerError], None],
         *,
         is_seat_shared: bool = False,
     ) -> None:
@@ -98,7 +98,7 @@ class Sinks:
         """Calls push() with the same pieces for every sink."""
         self.push(lambda _: pieces)
 
-    def push(self, pieces_of: Callable[[Sink], Sequence[Piece]]) -> None:
+    def push(self, pieces_of: Callable[[UploadSink], Sequence[Piece]]) -> None:
         """Offers a block to every sink and waits until each has accepted it or is dropped. Check is_enough
         afterwards."""
         for sink in self.live:
@@ -129,7 +129,7 @@ class Sinks:
             sink.exchange.discard()
         self.live.clear()
 
-    def _advance(self, sinks: Sequence[Sink]) -> list[Sink]:
+    def _advance(self, sinks: Sequence[UploadSink]) -> list[UploadSink]:
         """Sends to each sink, and returns those that still have unsent data."""
         waiting = []
         for sink in list(sinks):
@@ -142,7 +142,7 @@ class Sinks:
                 waiting.append(sink)
         return waiting
 
-    def _drop_stalled(self, sinks: Sequence[Sink], limit_s: float) -> None:
+    def _drop_stalled(self, sinks: Sequence[UploadSink], limit_s: float) -> None:
         now_s = green.monotonic()
         for sink in sinks:
             # Recompute the limit for each sink: after one is dropped, the quorum may need the next.
@@ -150,7 +150,7 @@ class Sinks:
             if now_s - sink.stalled_since_s >= limit_now_s:
                 self._lose(sink, PeerTimedOut(f"accepted no data for {limit_now_s:g} s"))
 
-    def _lose(self, sink: Sink, error: PeerError) -> None:
+    def _lose(self, sink: UploadSink, error: PeerError) -> None:
         self.live.remove(sink)
         sink.exchange.fail(error)
         self._on_lost(sink, error)

@@ -19,12 +19,12 @@ from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError,
 from objstore.runtime import green
 
 Address = tuple[str, int]
-Answers = Callable[[Address], bool]
+ProbeFunction = Callable[[Address], bool]
 """Probes a server and returns False if the probe timed out. Raises no exception."""
 
 LAPSE_S = 60.0
 """After this time, requests try an unresponsive server again, as with error limiting, in case the probe was lost."""
-PATIENCE_S = 5.0
+PROBE_TIMEOUT_S = 5.0
 """The timeout of one probe, on one connection."""
 PAUSE_S = 0.5
 _REPLY_BYTES = 65536
@@ -42,7 +42,7 @@ def options(address: Address) -> bool:
     try:
         request(
             ConnectionPool(), host, port, "OPTIONS", "/", headers,
-            connect_timeout_s=PATIENCE_S, timeout_s=PATIENCE_S, max_body_bytes=_REPLY_BYTES,
+            connect_timeout_s=PROBE_TIMEOUT_S, timeout_s=PROBE_TIMEOUT_S, max_body_bytes=_REPLY_BYTES,
         )  # fmt: skip
     except (ConnectTimedOut, PeerTimedOut):
         return False
@@ -54,7 +54,7 @@ def options(address: Address) -> bool:
 class UnresponsiveServers:
     """The unresponsive servers of a process. Each probe thread ends when its server responds, or after lapse_s."""
 
-    def __init__(self, answers: Answers = options, lapse_s: float = LAPSE_S) -> None:
+    def __init__(self, answers: ProbeFunction = options, lapse_s: float = LAPSE_S) -> None:
         self._probe = answers
         self._lapse_s = lapse_s
         self._groups: dict[Address, Hashable] = {}

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from objstore.authz.access_keys import AccessKeys, SeveralAccessKeys
+from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys
 from objstore.authz.check import denial, is_owner
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
@@ -48,21 +48,21 @@ from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
-from objstore.proxy.filter_services.deferred_deletions import Deletions
+from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
 from objstore.proxy.filter_services.small_objects import Collector, reads_plainly
 from objstore.proxy.handlers import cors, discovery
 from objstore.proxy.handlers.access_report import AccessReports
-from objstore.proxy.handlers.accounts import Accounts
-from objstore.proxy.handlers.containers import Containers
-from objstore.proxy.handlers.cors import ClusterRules, Rules
+from objstore.proxy.handlers.accounts import AccountHandlers
+from objstore.proxy.handlers.containers import ContainerHandlers
+from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.object_write import ObjectWrites
 from objstore.proxy.headers import ignore_owner_headers
-from objstore.proxy.info_cache import Infos
-from objstore.proxy.missing_filters import Unserved
-from objstore.proxy.responses import headless
-from objstore.proxy.routing import METHODS, SERVER_PATHS, Refusal, route
-from objstore.proxy.services import Rings, Services
+from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.missing_filters import MissingFilters
+from objstore.proxy.responses import without_error_body
+from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
+from objstore.proxy.services import ProxyRings, Services
 from objstore.proxy.settings import ProxySettings
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import SystemClock
@@ -80,22 +80,22 @@ class ProxyApp:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._settings = services.settings
-        self.infos = Infos(services)
-        self._deletions = Deletions(services)
+        self.infos = InfoCache(services)
+        self._deletions = DeferredDeletions(services)
         self._bucket_names = ClaimedNames(services, self.infos)
-        self._cors = ClusterRules(
+        self._cors = ClusterCorsRules(
             self._settings.cors_allow_origin,
             tuple(map(str.lower, self._settings.cors_expose_headers)),
             self._settings.strict_cors_mode,
         )
         self._discovery = discovery.Discovery(services.settings, services.clock)
-        self._missing_filters: Unserved | None = None
+        self._missing_filters: MissingFilters | None = None
         self._collector = Collector(services, self.infos)
         self._collects = False
-        accounts = Accounts(services, self.infos)
+        accounts = AccountHandlers(services, self.infos)
         container_writes = ContainerWrites(services, self.infos)
         container_deletions = ContainerDeletions(self.infos, container_writes)
-        containers = Containers(services, self.infos, accounts, container_writes, container_deletions)
+        containers = ContainerHandlers(services, self.infos, accounts, container_writes, container_deletions)
         reads = ObjectReads(services, self.infos)
         writes = ObjectWrites(services, self.infos, container_deletions)
         self._accounts: dict[str, Handler] = {
@@ -136,24 +136,24 @@ class ProxyApp:
         request = Request(environ)
         response = self._guarded(request)
         if request.method == "HEAD":
-            response = headless(response)
+            response = without_error_body(response)
         return response(environ, start_response)
 
     def stands_behind(self, filters: Iterable[str]) -> None:
         """Receives the entry points of all filters of a client pipeline, in order (missing_filters.py)."""
         names = list(filters)
-        self._missing_filters = Unserved(names)
+        self._missing_filters = MissingFilters(names)
         self._collects = reads_plainly(names)
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
         """Receives the access keys of all auth filters while a client pipeline is built."""
-        self._reports.users = SeveralAccessKeys(sources)
+        self._reports.users = CombinedAccessKeys(sources)
 
     def at_the_edge(self, pipeline: WSGIApp) -> WSGIApp:
         """Wraps the pipeline so that the proxy's services are in every environ before the first filter runs."""
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
         collector = self._collector if self._collects else None
-        for_accounts = Rules.of(self._cors, {})
+        for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
         def enter(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -226,7 +226,7 @@ class ProxyApp:
                 cors.open_to_all(environ["HTTP_ORIGIN"], response.headers)
             return response
         path = route(environ, self._services.cluster.limits)
-        if isinstance(path, Refusal):
+        if isinstance(path, RoutingFailure):
             if request.method == "OPTIONS" and request.path in SERVER_PATHS:
                 # HAProxy sends this health check unless a path is configured, and disables a server that rejects it.
                 return Response(HTTPStatus.OK, {"content-type": HTML, "allow": METHODS})
@@ -251,11 +251,11 @@ class ProxyApp:
         info = self.infos.container(environ, path.account, path.container)
         return by_policy.get(info.policy_index, self._settings).is_strong
 
-    def _cors_rules(self, environ: Environ, path: ClientPath) -> Rules:
+    def _cors_rules(self, environ: Environ, path: ClientPath) -> ContainerCorsRules:
         """Returns the CORS rules. They are read after the request, so that its own changes apply."""
         if path.account is None or path.container is None:
-            return Rules.of(self._cors, {})
-        return Rules.of(self._cors, self.infos.container(environ, path.account, path.container).meta)
+            return ContainerCorsRules.of(self._cors, {})
+        return ContainerCorsRules.of(self._cors, self.infos.container(environ, path.account, path.container).meta)
 
     def _get_container(self, request: Request, path: ClientPath) -> Response:
         handler = self._reports.answer if self._reports.is_asked(request) else self._read_container
@@ -294,7 +294,7 @@ def make_services(
 ) -> Services:
     """Builds the services from the ring files beside swift.conf. Raises RingFileError for an unusable ring."""
     directory = cluster.swift_dir
-    rings = Rings(
+    rings = ProxyRings(
         ReloadingRing(directory / "account.ring.gz"),
         ReloadingRing(directory / "container.ring.gz"),
         {policy.index: ReloadingRing(directory / f"{policy.ring_name}.ring.gz") for policy in cluster.policies},

@@ -16,7 +16,7 @@ from objstore.authz.identity import IDENTITY_HEADERS
 from objstore.core.http.headers import LATER, environ_key, header_name, title
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.wire.consistency.lease import LEASED
-from objstore.wire.consistency.times import DIGEST, PRIMARIES, VOTE
+from objstore.wire.consistency.times import DIGEST, PRIMARIES, STALE
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
 
 _NEVER_SENT = frozenset({
@@ -27,7 +27,7 @@ _NEVER_SENT = frozenset({
     "x-openstack-request-id", "x-delete-after", "x-detect-content-type",
 }) | IDENTITY_HEADERS | NEVER_OF_CLIENTS  # fmt: skip
 _NEVER_RETURNED = frozenset({
-    "connection", "keep-alive", "transfer-encoding", "date", "server", "trailer", LATER, LEASED, DIGEST, VOTE,
+    "connection", "keep-alive", "transfer-encoding", "date", "server", "trailer", LATER, LEASED, DIGEST, STALE,
     PRIMARIES,
 })  # fmt: skip
 _CONTAINER_KEPT = frozenset({"x-container-read", "x-container-write", "x-container-sync-key", "x-container-sync-to",
@@ -112,7 +112,7 @@ def agent() -> str:
     return f"{_AGENT_NAME} {os.getpid()}"
 
 
-def answered(headers: Mapping[str, str]) -> dict[str, str]:
+def client_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Returns a storage server's response headers without the hop-by-hop ones and those meant only for the proxy."""
     return {name: value for name, value in headers.items() if name not in _NEVER_RETURNED}
 

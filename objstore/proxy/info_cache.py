@@ -28,11 +28,11 @@ from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.read.database_quorum import LevelRead
-from objstore.proxy.read.first_response import Read
-from objstore.proxy.read.object_quorum import AgreedRead, FoundRead
-from objstore.proxy.services import Place, Services, uses_replication
-from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.read.database_quorum import DatabaseQuorumRead
+from objstore.proxy.read.first_response import FirstResponseRead
+from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead
+from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import after
 from objstore.proxy.write.update_targets import same_for_all
 from objstore.runtime import green
@@ -59,7 +59,7 @@ class _Entry:
     expires_s: float
 
 
-class Infos:
+class InfoCache:
     """The worker's implementation of InfoService."""
 
     def __init__(self, services: Services) -> None:
@@ -153,7 +153,7 @@ class Infos:
             self._services.generations.bump(name)
 
     @staticmethod
-    def await_leases(write: Write) -> None:
+    def await_leases(write: ReplicatedWrite) -> None:
         """Waits after a change until the leases of all other nodes have expired."""
         left_s = max((seconds_leased(reply.headers) for reply in write.replies), default=0.0)
         if left_s:
@@ -254,7 +254,7 @@ class Infos:
     def _head(
         self,
         environ: Environ,
-        place: Place,
+        place: RingLocation,
         query: str,
         *,
         policy_index: int | None = None,
@@ -276,13 +276,13 @@ class Infos:
             *trace_headers(environ),
         ]
         replicated = uses_replication(environ)
-        read: Read | AgreedRead | FoundRead | LevelRead
+        read: FirstResponseRead | ObjectQuorumRead | LocalQuorumRead | DatabaseQuorumRead
         if policy_index is not None:
             headers.append(of_policy(policy_index))
             request = BackendRequest("HEAD", place.path + query, headers)
             read = services.read_object(place, request, use_replication=replicated)
         else:
-            request = BackendRequest("HEAD", place.path + query, [*headers, *services.holder_headers])
+            request = BackendRequest("HEAD", place.path + query, [*headers, *services.lessee_headers])
             required = services.read_quorum(place)
             read = services.read_database(
                 place, request, with_rows=with_rows, answers_required=required, use_replication=replicated

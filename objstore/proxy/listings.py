@@ -15,9 +15,9 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, page
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.headers import answered, backend_flags, trace_headers
+from objstore.proxy.headers import backend_flags, client_headers, trace_headers
 from objstore.proxy.responses import failure
-from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.services import RingLocation, Services, uses_replication
 
 LISTING_BYTES_AT_MOST = 256 << 20
 _READ_RETRIES = 3
@@ -27,7 +27,7 @@ Headers = list[tuple[str, str]]
 def listing(
     services: Services,
     request: Request,
-    place: Place,
+    place: RingLocation,
     limit: int,
     extra_headers: Headers | None = None,
     extra_query: str = "",
@@ -58,7 +58,7 @@ def listing_headers(services: Services, request: Request, extra_headers: Headers
     ]
 
 
-def fetch(services: Services, request: Request, place: Place, backend: BackendRequest) -> Response:
+def fetch(services: Services, request: Request, place: RingLocation, backend: BackendRequest) -> Response:
     """Sends a GET or HEAD of a database on behalf of `request`, and returns the response with its whole body."""
     environ = request.environ
     answers_required = len(place.primaries) if is_true(request.header("x-newest")) else 1
@@ -84,7 +84,7 @@ def fetch(services: Services, request: Request, place: Place, backend: BackendRe
 
 def _page(method: str, head: ResponseHead, body: bytes) -> Response:
     """Converts a server's response for the client. A HEAD keeps the server's Content-Length."""
-    headers = answered(head.headers)
+    headers = client_headers(head.headers)
     headers["accept-ranges"] = "bytes"
     if method == "GET":
         headers["content-length"] = str(len(body))

@@ -17,20 +17,20 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response, page
 
-Sign = Callable[[Environ], str]
+Detector = Callable[[Environ], str]
 """Returns the part of a request that uses a feature, worded for the client, or "" if the request does not use it."""
 _CHANGES = frozenset({"PUT", "POST"})
 
 
 @dataclass(frozen=True, slots=True)
-class Meaning:
+class FilterFeature:
     """A feature. `sign` detects its use, and `filters` are the entry points of which any one implements it."""
 
-    sign: Sign
+    sign: Detector
     filters: tuple[str, ...]
 
 
-def _query(name: str, methods: frozenset[str] | None = None) -> Sign:
+def _query(name: str, methods: frozenset[str] | None = None) -> Detector:
     def sign(environ: Environ) -> str:
         if methods is not None and environ["REQUEST_METHOD"] not in methods:
             return ""
@@ -40,7 +40,7 @@ def _query(name: str, methods: frozenset[str] | None = None) -> Sign:
     return sign
 
 
-def _setting(prefix: str) -> Sign:
+def _setting(prefix: str) -> Detector:
     """Detects a header of a PUT or POST that sets a value. An empty header removes a setting, which needs no filter."""
 
     def sign(environ: Environ) -> str:
@@ -52,7 +52,7 @@ def _setting(prefix: str) -> Sign:
     return sign
 
 
-def _header(key: str) -> Sign:
+def _header(key: str) -> Detector:
     def sign(environ: Environ) -> str:
         return title(header_name(key)) if environ.get(key) else ""
 
@@ -65,33 +65,33 @@ def _form(environ: Environ) -> str:
     return "multipart/form-data" if is_form else ""
 
 
-MEANINGS = (
-    Meaning(_query("extract-archive", frozenset({"PUT"})), ("bulk",)),
-    Meaning(_query("bulk-delete", frozenset({"POST", "DELETE"})), ("bulk",)),
-    Meaning(_query("temp_url_sig"), ("tempurl",)),
-    Meaning(_query("temp_url_expires"), ("tempurl",)),
-    Meaning(_setting("HTTP_X_ACCOUNT_META_TEMP_URL_KEY"), ("tempurl", "formpost")),
-    Meaning(_setting("HTTP_X_CONTAINER_META_TEMP_URL_KEY"), ("tempurl", "formpost")),
-    Meaning(_form, ("formpost",)),
-    Meaning(_setting("HTTP_X_CONTAINER_META_QUOTA_"), ("container_quotas",)),
-    Meaning(_setting("HTTP_X_ACCOUNT_META_QUOTA_"), ("account_quotas",)),
-    Meaning(_setting("HTTP_X_ACCOUNT_QUOTA_"), ("account_quotas",)),
-    Meaning(_setting("HTTP_X_CONTAINER_META_WEB_"), ("staticweb",)),
-    Meaning(_header("HTTP_X_WEB_MODE"), ("staticweb",)),
-    Meaning(_setting("HTTP_X_CONTAINER_SYNC_TO"), ("container_sync",)),
-    Meaning(_header("HTTP_X_CONTAINER_SYNC_AUTH"), ("container_sync",)),
-    Meaning(_setting("HTTP_X_ACCOUNT_RFC_COMPLIANT_ETAGS"), ("etag_quoter",)),
-    Meaning(_setting("HTTP_X_CONTAINER_RFC_COMPLIANT_ETAGS"), ("etag_quoter",)),
-    Meaning(_setting("HTTP_X_ACCOUNT_ACCESS_CONTROL"), ("tempauth", "ldapauth")),
+FEATURES = (
+    FilterFeature(_query("extract-archive", frozenset({"PUT"})), ("bulk",)),
+    FilterFeature(_query("bulk-delete", frozenset({"POST", "DELETE"})), ("bulk",)),
+    FilterFeature(_query("temp_url_sig"), ("tempurl",)),
+    FilterFeature(_query("temp_url_expires"), ("tempurl",)),
+    FilterFeature(_setting("HTTP_X_ACCOUNT_META_TEMP_URL_KEY"), ("tempurl", "formpost")),
+    FilterFeature(_setting("HTTP_X_CONTAINER_META_TEMP_URL_KEY"), ("tempurl", "formpost")),
+    FilterFeature(_form, ("formpost",)),
+    FilterFeature(_setting("HTTP_X_CONTAINER_META_QUOTA_"), ("container_quotas",)),
+    FilterFeature(_setting("HTTP_X_ACCOUNT_META_QUOTA_"), ("account_quotas",)),
+    FilterFeature(_setting("HTTP_X_ACCOUNT_QUOTA_"), ("account_quotas",)),
+    FilterFeature(_setting("HTTP_X_CONTAINER_META_WEB_"), ("staticweb",)),
+    FilterFeature(_header("HTTP_X_WEB_MODE"), ("staticweb",)),
+    FilterFeature(_setting("HTTP_X_CONTAINER_SYNC_TO"), ("container_sync",)),
+    FilterFeature(_header("HTTP_X_CONTAINER_SYNC_AUTH"), ("container_sync",)),
+    FilterFeature(_setting("HTTP_X_ACCOUNT_RFC_COMPLIANT_ETAGS"), ("etag_quoter",)),
+    FilterFeature(_setting("HTTP_X_CONTAINER_RFC_COMPLIANT_ETAGS"), ("etag_quoter",)),
+    FilterFeature(_setting("HTTP_X_ACCOUNT_ACCESS_CONTROL"), ("tempauth", "ldapauth")),
 )
 
 
-class Unserved:
+class MissingFilters:
     """The features that no filter of a pipeline implements."""
 
     def __init__(self, filters: Iterable[str]) -> None:
         present = frozenset(filters)
-        self._missing = [feature for feature in MEANINGS if present.isdisjoint(feature.filters)]
+        self._missing = [feature for feature in FEATURES if present.isdisjoint(feature.filters)]
 
     def refusal(self, environ: Environ) -> Response | None:
         for feature in self._missing:

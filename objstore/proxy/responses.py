@@ -6,13 +6,13 @@ from collections.abc import Iterable
 
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 
 _WITHOUT_BODY = frozenset({HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.NO_CONTENT})
 _UNAVAILABLE = "The service is currently unavailable; please try again in a moment."
 
 
-def write_answer(write: Write, shown: Iterable[str] = ()) -> Response:
+def write_response(write: ReplicatedWrite, shown: Iterable[str] = ()) -> Response:
     """Returns the response to a write, with the body and the `shown` headers of a replica that returned its status."""
     status = write.status
     reply = write.reply_for(status)
@@ -30,7 +30,7 @@ def failure(status: int, headers: dict[str, str] | None = None) -> Response:
     return page(status, _UNAVAILABLE if status == HTTPStatus.SERVICE_UNAVAILABLE else "", headers)
 
 
-def headless(response: Response) -> Response:
+def without_error_body(response: Response) -> Response:
     """Removes the body from an error response to a HEAD."""
     if isinstance(response.body, bytes) and response.status >= HTTPStatus.BAD_REQUEST:
         response.body = b""

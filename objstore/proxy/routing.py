@@ -29,30 +29,30 @@ _RESERVED_FLAG = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
 
 
 @dataclass(frozen=True, slots=True)
-class Refusal:
+class RoutingFailure:
     """The error response for a path that has no route."""
 
     response: Response
 
 
-def route(environ: Environ, limits: Limits) -> ClientPath | Refusal:
+def route(environ: Environ, limits: Limits) -> ClientPath | RoutingFailure:
     """Returns the names in the request's path, which include at least an account, or a RoutingFailure."""
     try:
         path = client_path_of(environ)
     except InvalidName as error:
-        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, str(error), _NO_ROUTE))
+        return RoutingFailure(page(HTTPStatus.PRECONDITION_FAILED, str(error), _NO_ROUTE))
     if path is None:
-        return Refusal(page(HTTPStatus.NOT_FOUND, "The resource could not be found.", _NO_ROUTE))
+        return RoutingFailure(page(HTTPStatus.NOT_FOUND, "The resource could not be found.", _NO_ROUTE))
     if path.account is None:
-        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, "Bad URL", _NO_ROUTE))
+        return RoutingFailure(page(HTTPStatus.PRECONDITION_FAILED, "Bad URL", _NO_ROUTE))
     if path.version not in limits.valid_api_versions:
-        return Refusal(page(HTTPStatus.BAD_REQUEST, "Invalid API version", _NO_ROUTE))
+        return RoutingFailure(page(HTTPStatus.BAD_REQUEST, "Invalid API version", _NO_ROUTE))
     if "\0" in environ["PATH_INFO"] and not _reserved_is_allowed(environ, path):
-        return Refusal(page(HTTPStatus.PRECONDITION_FAILED, "Invalid UTF8 or contains NULL"))
+        return RoutingFailure(page(HTTPStatus.PRECONDITION_FAILED, "Invalid UTF8 or contains NULL"))
     try:
         check_name(path.account, "Account", limits.max_account_name_length)
     except BadRequest as error:
-        return Refusal(page(HTTPStatus.BAD_REQUEST, error.reason))
+        return RoutingFailure(page(HTTPStatus.BAD_REQUEST, error.reason))
     return path
 
 

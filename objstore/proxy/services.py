@@ -15,33 +15,33 @@ from itertools import filterfalse
 from typing import NamedTuple, Protocol
 
 from objstore.config.cluster import Cluster
-from objstore.consistency.in_sync_replicas import Voters
-from objstore.consistency.joint_quorum import seats_of
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.consistency.write_quorum import majority, quorum_size
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
-from objstore.peers.exchange import BackendRequest, Caller, Finder, Pool
+from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, Timings, Writing
-from objstore.proxy.read.database_quorum import LevelRead
-from objstore.proxy.read.first_response import Read, ReadTimes
-from objstore.proxy.read.object_quorum import AgreedRead, FoundRead, may_be_under_way
+from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, Timings, WriteCandidates
+from objstore.proxy.read.database_quorum import DatabaseQuorumRead
+from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
+from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead, may_be_in_flight
 from objstore.proxy.read.plan import ReadPlan
-from objstore.proxy.read.primary_calls import Means, PlainPeers, PrimaryCalls
+from objstore.proxy.read.primary_calls import PlainPeers, PrimaryCallContext, PrimaryCalls
 from objstore.proxy.settings import ProxySettings
-from objstore.proxy.write.replicated_write import Write, WriteTimes
+from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
 from objstore.proxy.write.update_targets import RequestPlan
-from objstore.proxy.write.upload import Upload
-from objstore.ring.model import Node, Ring
-from objstore.runtime.clock import Clock, DatingClock
+from objstore.proxy.write.upload import StreamedUpload
+from objstore.ring.model import ReplicaLocation, Ring
+from objstore.runtime.clock import Clock, UniqueTimestampClock
 from objstore.runtime.shared_memory.generations import Generations
-from objstore.wire.consistency.lease import HOLDER
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.lease import LESSEE
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import TIMES, WANTS_DIGEST, timestamp_in
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_read import CHANGED
@@ -58,13 +58,13 @@ class RingFile(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Rings:
+class ProxyRings:
     account: RingFile
     container: RingFile
     objects: Mapping[int, RingFile]
 
 
-class Place(NamedTuple):
+class RingLocation(NamedTuple):
     """The ring, partition and replica order of a name. `path` is /partition/names, percent-encoded."""
 
     ring: Ring
@@ -74,15 +74,15 @@ class Place(NamedTuple):
     path: str
 
     @property
-    def primaries(self) -> Sequence[Node]:
+    def primaries(self) -> Sequence[ReplicaLocation]:
         return self.ring.primaries(self.partition)
 
     @property
-    def members(self) -> Sequence[Node]:
+    def members(self) -> Sequence[ReplicaLocation]:
         """The primaries, and the source of a moving replica (consistency/joint_quorum.py)."""
         return self.ring.members(self.partition)
 
-    def writing(self, *, is_strong: bool = False) -> Writing:
+    def writing(self, *, is_strong: bool = False) -> WriteCandidates:
         """Returns the replicas for a write. is_strong forces strong consistency regardless of the policy."""
         return self.order.writing(self.ring, self.partition, needs_primaries=is_strong or self.settings.is_strong)
 
@@ -93,12 +93,12 @@ class Services:
         cluster: Cluster,
         settings: ProxySettings,
         policy_settings: Mapping[int, ProxySettings],
-        rings: Rings,
+        rings: ProxyRings,
         pool: Pool,
         clock: Clock,
         generations: Generations,
         logger: logging.Logger,
-        finder: Finder | None = None,
+        finder: LocalReader | None = None,
     ) -> None:
         """Builds the services.
 
@@ -109,27 +109,27 @@ class Services:
         self.settings = settings
         self.policy_settings = policy_settings
         self.rings = rings
-        self.clock = DatingClock(clock)
+        self.clock = UniqueTimestampClock(clock)
         self.generations = generations
         self.logger = logger
-        self.holder_headers: Sequence[tuple[str, str]] = ()
+        self.lessee_headers: Sequence[tuple[str, str]] = ()
         """The headers of requests that read or change leased info (wire/consistency/lease.py)."""
         if settings.is_strong:
-            self.holder_headers = [(title(HOLDER), str(generations.id))]
+            self.lessee_headers = [(title(LESSEE), str(generations.id))]
         self.expiry_queue = ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         )
         self._finder = finder
-        self.caller = Caller(pool, settings.conn_timeout, settings.lend_timeout, finder)
+        self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)
         self.timings = Timings(clock, settings.timing_expiry)
         self._errors = ErrorLimiter(
             settings.error_suppression_limit, settings.error_suppression_interval, clock, UnresponsiveServers()
         )
         self.faults = FaultLog(self._errors, logger)
-        self._call_context = Means(self.caller, self.faults, PlainPeers(clock))
+        self._call_context = PrimaryCallContext(self.caller, self.faults, PlainPeers(clock))
         self._timed_call_context = replace(self._call_context, timings=self.timings)
         self._order = self._ordered(settings)
-        self._container_places: dict[tuple[str, str], Place] = {}
+        self._container_places: dict[tuple[str, str], RingLocation] = {}
         self._named: dict[tuple[bool, int], Set[int]] = {}
         """For partitions whose servers use a different ring, the IDs of the primaries in that ring."""
         # The key is the object's identity, which is safe because the settings live as long as this object.
@@ -156,32 +156,32 @@ class Services:
 
     # Ring locations
 
-    def account_place(self, account: str) -> Place:
+    def account_place(self, account: str) -> RingLocation:
         ring = self.rings.account.current
         partition = ring.partition(self.cluster.secrets.digest(account))
-        return Place(ring, partition, self._order, self.settings, f"/{partition}{quoted(f'/{account}')}")
+        return RingLocation(ring, partition, self._order, self.settings, f"/{partition}{quoted(f'/{account}')}")
 
-    def container_place(self, account: str, container: str) -> Place:
+    def container_place(self, account: str, container: str) -> RingLocation:
         ring = self.rings.container.current
         known = self._container_places.get((account, container))
         if known is not None and known.ring is ring:
             return known
         partition = ring.partition(self.cluster.secrets.digest(account, container))
         path = f"/{partition}{quoted(f'/{account}/{container}')}"
-        place = Place(ring, partition, self._order, self.settings, path)
+        place = RingLocation(ring, partition, self._order, self.settings, path)
         if len(self._container_places) >= _LOCATIONS_CACHED:
             self._container_places.clear()
         self._container_places[account, container] = place
         return place
 
-    def object_place(self, policy_index: int, account: str, container: str, obj: str) -> Place:
+    def object_place(self, policy_index: int, account: str, container: str, obj: str) -> RingLocation:
         """Returns the location of an object. Raises UnknownPolicy if the policy has no ring."""
         found = self.rings.objects.get(policy_index)
         if found is None:
             raise UnknownPolicy(str(policy_index))
         ring = found.current
         partition = ring.partition(self.cluster.secrets.digest(account, container, obj))
-        return Place(
+        return RingLocation(
             ring,
             partition,
             self._orders.get(policy_index, self._order),
@@ -192,8 +192,8 @@ class Services:
     # Requests
 
     def read(
-        self, place: Place, request: BackendRequest, *, answers_required: int = 1, use_replication: bool = False
-    ) -> Read:
+        self, place: RingLocation, request: BackendRequest, *, answers_required: int = 1, use_replication: bool = False
+    ) -> FirstResponseRead:
         """Runs a first-response read and returns it. For answers_required, see ReadPlan."""
         settings = place.settings
         primary_count = len(place.primaries)
@@ -204,7 +204,7 @@ class Services:
             answers_required=answers_required,
             forgiven=0 if queries_all else settings.rebalance_missing_suppression_count,
         )
-        read = Read(
+        read = FirstResponseRead(
             self.caller,
             self.faults,
             self._read_times[id(settings)],
@@ -218,14 +218,14 @@ class Services:
 
     def read_object(
         self,
-        place: Place,
+        place: RingLocation,
         request: BackendRequest,
         *,
         is_newest: bool = False,
         is_agreed: bool = False,
         is_thorough: bool = False,
         use_replication: bool = False,
-    ) -> Read | AgreedRead | FoundRead:
+    ) -> FirstResponseRead | ObjectQuorumRead | LocalQuorumRead:
         """Runs a GET or HEAD of an object and returns the read.
 
         is_newest: Reads the newest copy that exists.
@@ -241,8 +241,8 @@ class Services:
             if move is not None:
                 usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
             if (found := self._finder.agreed(usable, majority(len(primaries)), request)) is not None:
-                return FoundRead(request, *found)
-        quorum_read = AgreedRead(
+                return LocalQuorumRead(request, *found)
+        quorum_read = ObjectQuorumRead(
             self.primary_calls(place, request, use_replication), self.clock, is_thorough=is_thorough
         )
         quorum_read.run()
@@ -252,13 +252,13 @@ class Services:
 
     def read_database(
         self,
-        place: Place,
+        place: RingLocation,
         request: BackendRequest,
         *,
         with_rows: bool = False,
         answers_required: int = 1,
         use_replication: bool = False,
-    ) -> Read | LevelRead:
+    ) -> FirstResponseRead | DatabaseQuorumRead:
         """Runs a GET or HEAD of an account or container and returns the read.
 
         with_rows: The listed rows must be consistent too.
@@ -266,7 +266,7 @@ class Services:
         """
         if place.settings.is_strong and len(place.members) > 1:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
-            quorum_read = LevelRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
+            quorum_read = DatabaseQuorumRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
             quorum_read.run()
             self._note_primaries(place, quorum_read.voters.named)
             if not quorum_read.is_unknown:
@@ -274,7 +274,7 @@ class Services:
             answers_required = majority(len(place.primaries))
         return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
 
-    def row_voters(self, place: Place) -> Sequence[Node]:
+    def counted_members(self, place: RingLocation) -> Sequence[ReplicaLocation]:
         """Returns the members of a database whose rows count.
 
         These are the members that its servers listed in the last read. Every lease begins with such a read.
@@ -282,16 +282,16 @@ class Services:
         named = self._named.get(self._partition_key(place))
         return [node for node in place.members if named is None or node.id in named]
 
-    def refresh_members(self, place: Place) -> None:
+    def refresh_members(self, place: RingLocation) -> None:
         """Queries the servers of a database for its primaries, which decide the members whose rows count."""
         read = self.read_database(place, BackendRequest("HEAD", place.path, [("Host", "localhost")]))
         if read.winner is not None:
             read.winner.discard()
 
-    def is_row_quorum(self, place: Place, stored: Collection[Node]) -> bool:
+    def is_row_quorum(self, place: RingLocation, stored: Collection[ReplicaLocation]) -> bool:
         """Returns whether every later listing of a database includes a row that these members have stored."""
-        slots = seats_of(place.members)
-        counted = {node.index or 0 for node in self.row_voters(place) if node in stored}
+        slots = replica_slots_of(place.members)
+        counted = {node.index or 0 for node in self.counted_members(place) if node in stored}
         in_pair = slots.pair & counted
         if slots.is_majority(counted):
             return True
@@ -300,10 +300,10 @@ class Services:
         # The row suffices only if the other member of the shared slot is stale, which only that member knows.
         return slots.is_majority(counted, self._in_sync_of_pair(place))
 
-    def _in_sync_of_pair(self, place: Place) -> Set[int]:
+    def _in_sync_of_pair(self, place: RingLocation) -> Set[int]:
         """Queries both members of a database's shared slot, and returns the indexes of those that are in sync."""
         calls = self.primary_calls(place, BackendRequest(TIMES, place.path, []), use_replication=False)
-        in_sync = Voters(calls.seats)
+        in_sync = InSyncReplicas(calls.seats)
         try:
             for member in sorted(calls.seats.pair):
                 calls.ask(calls.nodes[member], calls.how_new)
@@ -314,16 +314,16 @@ class Services:
             calls.close()
         return in_sync.indexes & calls.seats.pair
 
-    def _note_primaries(self, place: Place, named: Set[int] | None) -> None:
+    def _note_primaries(self, place: RingLocation, named: Set[int] | None) -> None:
         if named is None or all(node.id in named for node in place.primaries):
             self._named.pop(self._partition_key(place), None)
         else:
             self._named[self._partition_key(place)] = named
 
-    def _partition_key(self, place: Place) -> tuple[bool, int]:
+    def _partition_key(self, place: RingLocation) -> tuple[bool, int]:
         return place.ring is self.rings.account.current, place.partition
 
-    def primary_calls(self, place: Place, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
+    def primary_calls(self, place: RingLocation, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
         is_timed = place.settings.sorting_method == "timing"
         return PrimaryCalls(
             self._timed_call_context if is_timed else self._call_context,
@@ -334,15 +334,15 @@ class Services:
         )
 
     def _read_handoffs(
-        self, place: Place, request: BackendRequest, quorum_read: AgreedRead, use_replication: bool
-    ) -> Read | AgreedRead:
+        self, place: RingLocation, request: BackendRequest, quorum_read: ObjectQuorumRead, use_replication: bool
+    ) -> FirstResponseRead | ObjectQuorumRead:
         """Reads from the handoffs an object of which no primary has a record.
 
         A recent object is first pushed to the primaries, which then decide, because the next read may not reach that
         handoff.
         """
         plan = ReadPlan(len(place.primaries), answers_required=1)
-        read = Read(
+        read = FirstResponseRead(
             self.caller,
             self.faults,
             self._read_times[id(place.settings)],
@@ -355,43 +355,48 @@ class Services:
             quorum_read.status = HTTPStatus.NOT_FOUND
             return quorum_read
         assert read.winner.head is not None
-        if not may_be_under_way(timestamp_in(read.winner.head.headers, CHANGED), self.clock):
+        if not may_be_in_flight(timestamp_in(read.winner.head.headers, CHANGED), self.clock):
             return read
         calls = self.primary_calls(place, request, use_replication)
-        calls.spread_from(read.winner.node, list(calls.nodes))
-        quorum_read = AgreedRead(calls, self.clock)
+        calls.repair_push_from(read.winner.node, list(calls.nodes))
+        quorum_read = ObjectQuorumRead(calls, self.clock)
         quorum_read.run()
         if quorum_read.knows_nothing:
             return read
         read.winner.discard()
         return quorum_read
 
-    def read_quorum(self, place: Place) -> int:
+    def read_quorum(self, place: RingLocation) -> int:
         """Returns the number of replicas that is certain to include one with every acknowledged write."""
         count = len(place.primaries)
         return majority(count) if place.settings.is_strong else quorum_size(count)
 
-    def write(self, place: Place, plan: RequestPlan, *, use_replication: bool = False) -> Write:
+    def write(self, place: RingLocation, plan: RequestPlan, *, use_replication: bool = False) -> ReplicatedWrite:
         """Sends a small write to every replica, and returns the finished write."""
         return self._write(place.writing(), place, plan, use_replication)
 
     def write_object(
         self,
-        place: Place,
+        place: RingLocation,
         plan: RequestPlan,
         *,
         ignores_404_after_success: bool = False,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
         use_replication: bool = False,
-    ) -> Write:
+    ) -> ReplicatedWrite:
         """Sends a PUT or POST of an object like write(). For ignores_404_after_success, see WriteQuorum."""
-        candidates = place.writing(is_strong=order is Order.PROMISED)
+        candidates = place.writing(is_strong=order is WriteOrder.PROMISED)
         rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
         return self._write(candidates, place, plan, use_replication, order, **rules)
 
     def delete(
-        self, place: Place, plan: RequestPlan, *, order: Order = Order.BY_DATE, use_replication: bool = False
-    ) -> Write:
+        self,
+        place: RingLocation,
+        plan: RequestPlan,
+        *,
+        order: WriteOrder = WriteOrder.BY_DATE,
+        use_replication: bool = False,
+    ) -> ReplicatedWrite:
         """Sends a DELETE of an object like write(). A 404 counts as deleted, and write-affinity handoffs get it too."""
         candidates = place.order.deleting(place.ring, place.partition)
         rules = {"counts_404_as_deleted": True, "counts_newer_as_stored": True}
@@ -399,57 +404,59 @@ class Services:
 
     def upload(
         self,
-        place: Place,
+        place: RingLocation,
         plan: RequestPlan,
         boundary: str,
         *,
         needs_footers: bool = False,
         is_strong: bool = False,
         use_replication: bool = False,
-    ) -> Upload:
+    ) -> StreamedUpload:
         """Opens a streamed upload to every replica.
 
         For plan, boundary and needs_footers, see StreamedUpload. is_strong forces strong consistency regardless of the
         policy.
         """
         rules = {"is_strong": is_strong or place.settings.is_strong, "counts_newer_as_stored": True}
-        upload = Upload(self._new_write(place, plan, use_replication, rules), boundary)
+        upload = StreamedUpload(self._new_write(place, plan, use_replication, rules), boundary)
         upload.open(place.writing(is_strong=is_strong), needs_footers=needs_footers)
         return upload
 
     def _write(
         self,
-        candidates: Writing,
-        place: Place,
+        candidates: WriteCandidates,
+        place: RingLocation,
         plan: RequestPlan,
         use_replication: bool,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
         **quorum_rules: bool,
-    ) -> Write:
-        is_promised = order is Order.PROMISED
+    ) -> ReplicatedWrite:
+        is_promised = order is WriteOrder.PROMISED
         quorum_rules["is_strong"] = place.settings.is_strong or is_promised
         write = self._new_write(place, plan, use_replication, quorum_rules)
         write.quorum.is_promised = is_promised
-        write.run(candidates, can_be_dated_again=order is Order.LAST)
+        write.run(candidates, can_be_dated_again=order is WriteOrder.LAST)
         return write
 
-    def _new_write(self, place: Place, plan: RequestPlan, use_replication: bool, rules: Mapping[str, bool]) -> Write:
+    def _new_write(
+        self, place: RingLocation, plan: RequestPlan, use_replication: bool, rules: Mapping[str, bool]
+    ) -> ReplicatedWrite:
         own = place.settings
-        times = WriteTimes(own.node_timeout, own.lend_timeout, own.post_quorum_timeout)
+        times = WriteTimeouts(own.node_timeout, own.lend_timeout, own.post_quorum_timeout)
         count = len(place.primaries)
-        slots = seats_of(place.members) if place.partition in place.ring.moves else None
-        return Write(
+        slots = replica_slots_of(place.members) if place.partition in place.ring.moves else None
+        return ReplicatedWrite(
             self.caller, self.faults, times, plan, count, use_replication=use_replication, seats=slots, **rules
         )
 
 
-def _local_first(finder: Finder) -> Key:
+def _local_first(finder: LocalReader) -> Key:
     """Returns a sort key that puts local replicas first, so that remote ones get only the TIMES request."""
     return lambda node: 0.0 if finder.has(node) else 1.0
 
 
-def _read_times(settings: ProxySettings) -> ReadTimes:
-    return ReadTimes(
+def _read_times(settings: ProxySettings) -> ReadTimeouts:
+    return ReadTimeouts(
         settings.node_timeout,
         settings.concurrency_timeout if settings.concurrent_gets else None,
         settings.recoverable_node_timeout,

@@ -7,16 +7,29 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 
-from objstore.config.settings import Kind, Problem, Settings, boolean, choice, decimal, names, number, setting, text
-from objstore.proxy.nodes.order import Affinity, Counting
+from objstore.config.settings import (
+    SettingProblem,
+    Settings,
+    SettingType,
+    boolean,
+    choice,
+    decimal,
+    names,
+    number,
+    setting,
+    text,
+)
+from objstore.proxy.nodes.order import Affinity, NodeCount
 
-node_count = Kind(Counting.parse, "a number of nodes, or a number * replicas")
-read_places = Kind(
+node_count = SettingType(NodeCount.parse, "a number of nodes, or a number * replicas")
+read_places = SettingType(
     lambda value: Affinity.parse(value, with_priority=True),
     "regions or zones with priorities, such as r1z1=100, r2=200",
 )
-write_places = Kind(lambda value: Affinity.parse(value, with_priority=False), "regions or zones, such as r1, r2z1")
-auto_count = Kind(
+write_places = SettingType(
+    lambda value: Affinity.parse(value, with_priority=False), "regions or zones, such as r1, r2z1"
+)
+auto_count = SettingType(
     lambda value: None if value.lower() == "auto" else number(0).parse(value), "auto, or a whole number, 0 or more"
 )
 
@@ -39,7 +52,7 @@ class PolicyChoices(Settings):
         "Regions or zones that get object PUTs first, such as r1. Replication moves the copies to their primaries "
         "later. Ignored with strong consistency.",
     )
-    write_affinity_node_count: Counting = setting(
+    write_affinity_node_count: NodeCount = setting(
         "2 * replicas", node_count, "Number of local drives that a write tries before remote ones."
     )
     write_affinity_handoff_delete_count: int | None = setting(
@@ -93,7 +106,7 @@ class ProxySettings(PolicyChoices):
         "60", decimal(0), "Seconds for which an error-limited drive is skipped."
     )
     error_suppression_limit: int = setting("10", number(0), "Number of errors after which a drive is error-limited.")
-    request_node_count: Counting = setting("2 * replicas", node_count, "Maximum number of drives that a read tries.")
+    request_node_count: NodeCount = setting("2 * replicas", node_count, "Maximum number of drives that a read tries.")
     timing_expiry: float = setting(
         "300",
         decimal(0),
@@ -153,7 +166,7 @@ class ProxySettings(PolicyChoices):
         assert self.consistency != "cluster", "of_cluster() was not called"
         return self.consistency == "strong"
 
-    def for_policy(self, pairs: dict[str, str]) -> tuple[ProxySettings, list[Problem]]:
+    def for_policy(self, pairs: dict[str, str]) -> tuple[ProxySettings, list[SettingProblem]]:
         """Returns these settings with the overrides of one policy's section, and the problems in that section."""
         choices, problems = PolicyChoices.from_pairs(pairs)
         changed = {item.name: getattr(choices, item.name) for item in fields(choices) if item.name in pairs}

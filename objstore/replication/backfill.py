@@ -24,12 +24,12 @@ from itertools import islice
 from operator import call
 from typing import Any
 
-from objstore.consistency.sync_state import Ballot, Votes
+from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.lookup import partitions_of
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
@@ -43,12 +43,12 @@ _WRITTEN_EVERY_S = 3600.0
 copy of the file is outdated."""
 _log = logging.getLogger("objstore.replication")
 
-Ask = Callable[[Node, int, Sequence[tuple[str, str]], bytes], Reply | NodeFailure]
+Ask = Callable[[ReplicaLocation, int, Sequence[tuple[str, str]], bytes], Reply | NodeFailure]
 """Sends a REPLICATE request, given the node, partition, headers and body, and returns the response."""
 
 
 @dataclass(frozen=True, slots=True)
-class Lacking:
+class StalePartitions:
     """The partitions for which a drive needs backfill.
 
     own: The drive's ID in the ring.
@@ -63,10 +63,10 @@ class Lacking:
     is_second_round: bool = False
 
 
-class CatchingUp:
+class Backfill:
     """The backfill of one kind of data on this node's drives, in one process. Its methods may block on a drive."""
 
-    def __init__(self, votes: Votes, fs: Fs, clock: Clock, ask: Ask) -> None:
+    def __init__(self, votes: SyncStateStore, fs: Fs, clock: Clock, ask: Ask) -> None:
         self._votes = votes
         self._fs = fs
         self._clock = clock
@@ -79,7 +79,7 @@ class CatchingUp:
         """By drive ID, the partitions that are moving to the drive and await their second round under this ring."""
         self._in_sync_since_s: dict[int, float] = {}
 
-    def lacking(self, drive: str, ring: Ring, own: int) -> Lacking | None:
+    def lacking(self, drive: str, ring: Ring, own: int) -> StalePartitions | None:
         """Returns the partitions that need backfill, or None. `own` is the drive's ID in the ring. Raises OSError."""
         if ring is not self._ring:
             self._ring, self._ring_since_s = ring, self._clock.monotonic()
@@ -94,14 +94,14 @@ class CatchingUp:
         # A drive without a sync state has so far counted as in sync for every partition, and continues to.
         has = kept if known is None else known.under(ring.partition_count) & kept
         if known is None or has != known.partitions or not self._is_fresh(known):
-            known = self._votes.write(self._fs, drive, Ballot(has, ring.partition_count))
+            known = self._votes.write(self._fs, drive, SyncState(has, ring.partition_count))
         if not has >= assigned:
-            return Lacking(ring, own, known.mark, sorted(map(int, assigned - has)))
+            return StalePartitions(ring, own, known.mark, sorted(map(int, assigned - has)))
         if self._second_round[own]:
-            return Lacking(ring, own, known.mark, sorted(self._second_round[own]), is_second_round=True)
+            return StalePartitions(ring, own, known.mark, sorted(self._second_round[own]), is_second_round=True)
         return None
 
-    def catch_up(self, drive: str, lacking: Lacking, on_drive: Callable[..., Any] = call) -> int:
+    def catch_up(self, drive: str, lacking: StalePartitions, on_drive: Callable[..., Any] = call) -> int:
         """Backfills the partitions and marks them as in sync. Raises OSError.
 
         Returns the number of partitions that are still stale or await their second round.
@@ -131,24 +131,24 @@ class CatchingUp:
         _log.info("drive=%s stale partitions=%d of %d", drive, left, len(lacking.partitions))
         return left or len(self._second_round[lacking.own])
 
-    def _run_second_round(self, lacking: Lacking) -> int:
+    def _run_second_round(self, lacking: StalePartitions) -> int:
         waiting = self._second_round[lacking.own]
         if self._clock.monotonic() - self._in_sync_since_s.get(lacking.own, self._ring_since_s) >= RING_KNOWN_S:
             for batch in _batches(lacking.partitions):
                 waiting -= self._fetched(lacking, batch)
         return len(waiting)
 
-    def _fetched(self, lacking: Lacking, partitions: Sequence[int]) -> set[int]:
+    def _fetched(self, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
         """Requests these partitions from every other member, and returns those that all members confirm."""
         confirmed = set(partitions)
         for node, shared in _by_node(lacking, partitions):
             confirmed -= set(shared) - self._confirmed(node, lacking.own, shared)
         return confirmed
 
-    def _is_fresh(self, known: Ballot) -> bool:
+    def _is_fresh(self, known: SyncState) -> bool:
         return bool(known.mark) and abs(self._clock.now().seconds - known.written_s) < _WRITTEN_EVERY_S
 
-    def _confirmed(self, node: Node, own: int, partitions: Sequence[int]) -> set[int]:
+    def _confirmed(self, node: ReplicaLocation, own: int, partitions: Sequence[int]) -> set[int]:
         """Returns the partitions for which the drive now has everything that the peer has."""
         found: set[int] = set()
         while waiting := [each for each in partitions if each not in found]:
@@ -174,9 +174,9 @@ def _batches(partitions: Sequence[int]) -> Iterator[list[int]]:
         yield piece
 
 
-def _by_node(lacking: Lacking, partitions: Sequence[int]) -> Iterator[tuple[Node, list[int]]]:
+def _by_node(lacking: StalePartitions, partitions: Sequence[int]) -> Iterator[tuple[ReplicaLocation, list[int]]]:
     """Yields each other member with the partitions that it shares with this drive."""
-    shared: dict[int, tuple[Node, list[int]]] = {}
+    shared: dict[int, tuple[ReplicaLocation, list[int]]] = {}
     for partition in partitions:
         for node in lacking.ring.members(partition):
             if node.id != lacking.own:

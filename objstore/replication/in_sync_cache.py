@@ -25,26 +25,26 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
-from objstore.core.change_tokens import UNSETTLED, is_same
+from objstore.core.change_tokens import UNSTABLE, is_same
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.replication import change_tokens
-from objstore.wire.replication.change_tokens import Question
+from objstore.wire.replication.change_tokens import ChangeTokenQuery
 
 LIFE_S = 86_400.0
 """The longest time until the replicator finds what tokens cannot reveal, such as a bug or an expired tombstone."""
 
-Ask = Callable[[Node, int, bytes], Reply | NodeFailure]
+Ask = Callable[[ReplicaLocation, int, bytes], Reply | NodeFailure]
 """Sends a token request, given the node, the first partition and the body, and returns the response."""
 StampsOf = Callable[[Sequence[int]], Sequence[bytes]]
 
 
 @dataclass(frozen=True, slots=True)
-class Agreement:
+class InSyncEntry:
     """The record that all replicas of a partition were identical.
 
     own: The local replica's change token.
@@ -54,13 +54,13 @@ class Agreement:
     """
 
     own: bytes
-    others: tuple[tuple[Node, bytes], ...]
+    others: tuple[tuple[ReplicaLocation, bytes], ...]
     until_s: float
     contents: bytes = b""
 
 
 @dataclass(slots=True)
-class Comparison:
+class TokenCheck:
     """The result of checking change tokens with the peers.
 
     same: The number of remote replicas that have not changed.
@@ -73,7 +73,7 @@ class Comparison:
     failures: list[NodeFailure] = field(default_factory=list)
 
 
-class Agreements:
+class InSyncCache:
     """The in-sync entries of one drive, by partition.
 
     save() and load() keep them across a restart of the daemon, as JSON:
@@ -92,15 +92,17 @@ class Agreements:
         self._monotonic = monotonic
         self._uniform = uniform
         self._life_s = life_s
-        self._known: dict[int, Agreement] = {}
+        self._known: dict[int, InSyncEntry] = {}
         self._is_saved = True
 
-    def note(self, partition: int, own: bytes, others: Sequence[tuple[Node, bytes]], contents: bytes = b"") -> None:
+    def note(
+        self, partition: int, own: bytes, others: Sequence[tuple[ReplicaLocation, bytes]], contents: bytes = b""
+    ) -> None:
         """Records that all replicas are identical. The tokens must have been read before the comparison."""
-        if own != UNSETTLED and all(stamp != UNSETTLED for _, stamp in others):
+        if own != UNSTABLE and all(stamp != UNSTABLE for _, stamp in others):
             # Spread the expiry times, because most entries are created within minutes of each other.
             until_s = self._monotonic() + self._uniform(self._life_s / 2, self._life_s)
-            self._known[partition] = Agreement(own, tuple(others), until_s, contents)
+            self._known[partition] = InSyncEntry(own, tuple(others), until_s, contents)
             self._is_saved = False
 
     def holds(self, partition: int, own: bytes) -> bool:
@@ -138,7 +140,7 @@ class Agreements:
         temporary.write_text(text)
         temporary.replace(path)
 
-    def load(self, path: Path, primaries: Callable[[int], Sequence[Node]]) -> None:
+    def load(self, path: Path, primaries: Callable[[int], Sequence[ReplicaLocation]]) -> None:
         """Loads the entries whose replicas match the current ring. Blocks.
 
         primaries: Returns a partition's primaries including this drive, or nothing if this drive is not one of them.
@@ -149,13 +151,13 @@ class Agreements:
                 if others.keys() <= nodes.keys() and len(others) == len(nodes) - 1:
                     stamps = tuple((nodes[number], bytes.fromhex(stamp)) for number, stamp in others.items())
                     until_s = self._monotonic() + min(float(left_s), self._life_s)
-                    self._known[int(key)] = Agreement(bytes.fromhex(own), stamps, until_s, bytes.fromhex(contents))
+                    self._known[int(key)] = InSyncEntry(bytes.fromhex(own), stamps, until_s, bytes.fromhex(contents))
         except (OSError, ValueError, TypeError, AttributeError, IndexError):
             self._known.clear()
 
-    def compare(self, partitions: Sequence[int], ask: Ask) -> Comparison:
+    def compare(self, partitions: Sequence[int], ask: Ask) -> TokenCheck:
         """Checks the tokens of cached partitions with the peers, and removes the entries of those that have changed."""
-        found = Comparison()
+        found = TokenCheck()
         for node, remembered in self._by_node(partitions):
             for some in _pieces(remembered):
                 _compare(node, some, ask, found)
@@ -163,25 +165,25 @@ class Agreements:
             self.end(partition)
         return found
 
-    def _by_node(self, partitions: Sequence[int]) -> list[tuple[Node, dict[int, bytes]]]:
-        nodes: dict[int, tuple[Node, dict[int, bytes]]] = {}
+    def _by_node(self, partitions: Sequence[int]) -> list[tuple[ReplicaLocation, dict[int, bytes]]]:
+        nodes: dict[int, tuple[ReplicaLocation, dict[int, bytes]]] = {}
         for partition in sorted(partitions):
             for node, stamp in self._known[partition].others:
                 nodes.setdefault(node.id, (node, {}))[1][partition] = stamp
         return list(nodes.values())
 
 
-def answer(request: Request, stamps_of: StampsOf) -> Response:
+def respond(request: Request, stamps_of: StampsOf) -> Response:
     """Responds to a token request on the server. Raises BadRequest, and any error of `stamps_of`."""
-    query = Question.parse(request.body.read(change_tokens.QUESTION_BYTES + 1))
+    query = ChangeTokenQuery.parse(request.body.read(change_tokens.REQUEST_BYTES + 1))
     found = stamps_of(query.partitions)
     if query.is_unchanged(found):
         return Response(HTTPStatus.NO_CONTENT)
     return Response(HTTPStatus.OK, {"content-type": change_tokens.CONTENT_TYPE}, b"".join(found))
 
 
-def _compare(node: Node, remembered: Mapping[int, bytes], ask: Ask, found: Comparison) -> None:
-    reply = ask(node, next(iter(remembered)), Question.about(remembered).encode())
+def _compare(node: ReplicaLocation, remembered: Mapping[int, bytes], ask: Ask, found: TokenCheck) -> None:
+    reply = ask(node, next(iter(remembered)), ChangeTokenQuery.about(remembered).encode())
     if isinstance(reply, NodeFailure):
         found.failures.append(reply)
         return

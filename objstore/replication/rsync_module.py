@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 import shutil
 
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 
 PROGRAM = "rsync"
 CLUSTER_OPTION = "--suffix=.objstore-"
@@ -22,7 +22,7 @@ _MODULE = re.compile(r"(?:rsync://[^\s/]+/[^\s]+|[^\s:/-][^\s/]*::[^\s]+|\[[0-9a
 _FIELDS = ("ip", "port", "replication_ip", "replication_port", "region", "zone", "device", "meta")
 
 
-def module_of(template: str, node: Node) -> str:
+def module_of(template: str, node: ReplicaLocation) -> str:
     """Returns the module that holds a peer's drives, without a trailing slash.
 
     Raises ValueError if the result is not a module of a daemon. The fields come from the ring, whose content must never

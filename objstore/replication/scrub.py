@@ -20,9 +20,9 @@ from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from typing import Generic, TypeVar
 
-LOOKS = 500
-CLOSE_LOOKS = 10_000
-LOOKS_MAX = 300_000
+DIRECTORIES_PER_PASS = 500
+FULL_CHECKS_MAX = 10_000
+DIRECTORIES_MAX = 300_000
 """About one second of work if the directories are cached."""
 PAUSE_S = 0.002
 _SAMPLES = 3
@@ -34,7 +34,7 @@ Look = Callable[[int, bool], tuple[F, int]]
 there are none, and the number of directories inspected."""
 
 
-class Patrol(Generic[F]):
+class Scrubber(Generic[F]):
     """The scrub schedule of one process. Its methods block, so they must run in a native thread."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
@@ -53,9 +53,9 @@ class Patrol(Generic[F]):
         is_round = self._is_round_due(place)
         first, inspected = bisect_right(partitions, self._last.get(place, -1)), 0
         for partition in (*partitions[first:], *partitions[:first]):
-            if inspected >= (LOOKS_MAX if is_round else LOOKS):
+            if inspected >= (DIRECTORIES_MAX if is_round else DIRECTORIES_PER_PASS):
                 break
-            is_quick = inspected >= CLOSE_LOOKS
+            is_quick = inspected >= FULL_CHECKS_MAX
             found, count = look(partition, is_quick)
             inspected += count
             if not is_quick:

@@ -60,7 +60,7 @@ class Device:
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class ReplicaLocation:
     """A drive together with its role for one partition, as a ring lookup returns it.
 
     index: The position of a primary, from 0. The source of a moving replica has the index after the last primary.
@@ -154,8 +154,8 @@ class Ring:
         self.replica_count: float = len(self.rows) - 1 + len(self.rows[-1]) / len(self.rows[0])
         self.device_count = sum(device is not None for device in self.devices)
         # Replica locations are immutable, so all partitions share one instance for each drive and position.
-        self._nodes: dict[tuple[int, int], Node] = {}
-        self._primaries: dict[int, tuple[Node, ...]] = {}
+        self._nodes: dict[tuple[int, int], ReplicaLocation] = {}
+        self._primaries: dict[int, tuple[ReplicaLocation, ...]] = {}
         self._tiers: TierIndex | None = None
 
     @property
@@ -170,7 +170,7 @@ class Ring:
         """Returns the partition of a name's digest (core.hashing.HashSecrets.digest)."""
         return partition_of(digest, self.part_shift)
 
-    def primaries(self, partition: int) -> tuple[Node, ...]:
+    def primaries(self, partition: int) -> tuple[ReplicaLocation, ...]:
         """Returns the primaries of a partition. Raises IndexError.
 
         There are fewer than replica_count if a drive holds the partition twice.
@@ -185,7 +185,7 @@ class Ring:
             self._primaries[partition] = found
         return found
 
-    def members(self, partition: int) -> tuple[Node, ...]:
+    def members(self, partition: int) -> tuple[ReplicaLocation, ...]:
         """Returns the drives that store a partition and form its quorums. Raises IndexError.
 
         These are the primaries, followed by the source of a moving replica.
@@ -195,29 +195,29 @@ class Ring:
         if move is None:
             return primaries
         shares = next(node.index for node in primaries if node.id == move.destination)
-        return (*primaries, Node(self._device(move.source), index=len(primaries), shares=shares))
+        return (*primaries, ReplicaLocation(self._device(move.source), index=len(primaries), shares=shares))
 
     def with_moves(self, moves: Mapping[int, Move]) -> Ring:
         return Ring(self.header, self.rows, self.devices, moves)
 
-    def _find_primaries(self, partition: int) -> tuple[Node, ...]:
+    def _find_primaries(self, partition: int) -> tuple[ReplicaLocation, ...]:
         self._check(partition)
         known, index = self._nodes, 0
-        nodes: list[Node] = []
+        nodes: list[ReplicaLocation] = []
         for device in primary_ids(self.rows, partition):
             node = known.get((device, index))
             if node is None:
-                node = known[device, index] = Node(self._device(device), index=index)
+                node = known[device, index] = ReplicaLocation(self._device(device), index=index)
             nodes.append(node)
             index += 1
         return tuple(nodes)
 
-    def handoffs(self, partition: int) -> Iterator[Node]:
+    def handoffs(self, partition: int) -> Iterator[ReplicaLocation]:
         """Yields every other drive in use, lazily and best handoff first. Raises IndexError for an invalid
         partition."""
         self._check(partition)
         ids = handoff_ids(self.rows, self.part_shift, partition, self._tier_index())
-        return (Node(self._device(device), handoff_index=position) for position, device in enumerate(ids))
+        return (ReplicaLocation(self._device(device), handoff_index=position) for position, device in enumerate(ids))
 
     def _check(self, partition: int) -> None:
         if not 0 <= partition < self.partition_count:

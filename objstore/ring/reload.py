@@ -13,7 +13,7 @@ from pathlib import Path
 
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.lookup import primary_ids
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock, SystemClock
 
 CHECK_INTERVAL_S = 15.0
@@ -80,7 +80,7 @@ class ReloadingRing:
             ids.append(ring.moves[partition].source)
         return ids
 
-    def established_primary(self, partition: int, device_id: int) -> Node | None:
+    def established_primary(self, partition: int, device_id: int) -> ReplicaLocation | None:
         """Returns a drive's replica if every process that follows this file regards it as a primary of the partition.
 
         The result is None for a while after the file has changed, and during the grace period of a moving replica.

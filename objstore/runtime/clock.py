@@ -23,7 +23,7 @@ class SystemClock:
     monotonic = staticmethod(time.monotonic)
 
 
-class DatingClock:
+class UniqueTimestampClock:
     """The clock from which one process takes the timestamps of writes.
 
     Successive timestamps are strictly increasing, however fast they are requested. The exception is a system clock that

@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, ClassVar, Generic, ParamSpec, TypeVar, cast
 
-from objstore.runtime.concurrency.thread_wakeup import Bell, Mailbox
+from objstore.runtime.concurrency.thread_wakeup import Mailbox, WakeupEvent
 
 # runtime/net/resolver.py resolves names in native threads. Without eventlet's own resolver, a process is 9 MB smaller.
 os.environ.setdefault("EVENTLET_NO_GREENDNS", "yes")
@@ -41,7 +41,7 @@ __all__ = [
     "Empty",
     "Future",
     "GreenletExit",
-    "Job",
+    "ThreadJob",
     "Queue",
     "Semaphore",
     "Task",
@@ -286,7 +286,7 @@ def may_wait() -> bool:
     return getcurrent() is not eventlet.hubs.get_hub().greenlet
 
 
-class Job(Generic[T]):
+class ThreadJob(Generic[T]):
     """A function call that runs in a native thread. It runs to completion even if its owner never joins it.
 
     error: The exception that the function raised.
@@ -310,12 +310,12 @@ class Job(Generic[T]):
         self._discard: Callable[[T], object] | None = None
         # Two threads race for the single item of each of these lists. list.pop() is atomic.
         self._unclaimed = [True]
-        self.holding: list[Bell] = []
+        self.holding: list[WakeupEvent] = []
         self.is_handed_back = False
         self.has_run = False
         self.error: BaseException | None = None
         self.is_done = False
-        self.when_done: Callable[[Job[T]], None] | None = None
+        self.when_done: Callable[[ThreadJob[T]], None] | None = None
 
     def join(self) -> T:
         """Suspends the green thread until the job ends, and returns the function's result or raises its exception.
@@ -396,7 +396,7 @@ class ThreadPool:
         assert size > 0
         self._all.add(self)
         self._size = size
-        self._jobs: Mailbox[Job[Any] | None] = Mailbox()
+        self._jobs: Mailbox[ThreadJob[Any] | None] = Mailbox()
         weakref.finalize(self, _end_threads, self._jobs, size).atexit = False
         self._started = 0
         self.busy = 0
@@ -408,20 +408,20 @@ class ThreadPool:
         """
         return self.start(function, *args, **kwargs).join()
 
-    def start(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> Job[T]:
+    def start(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> ThreadJob[T]:
         """Starts a function like run(), but returns without waiting for it."""
         assert not kwargs, "positional arguments only"
-        job = Job(self, function, args)
+        job = ThreadJob(self, function, args)
         self._submit(job)
         return job
 
-    def start_holding(self, function: Callable[[], T], hold_s: float) -> tuple[Job[T], bool]:
+    def start_holding(self, function: Callable[[], T], hold_s: float) -> tuple[ThreadJob[T], bool]:
         """Starts a function and blocks the hub until it ends or calls release_hub(), for at most hold_s.
 
         While the hub is blocked, the thread does not have to compete with it for the GIL. Returns the job and a flag
         that is False if the time ran out.
         """
-        job = Job(self, function, ())
+        job = ThreadJob(self, function, ())
         bell = _Waker.of_this_process().bell
         job.holding.append(bell)
         self._submit(job)
@@ -433,7 +433,7 @@ class ThreadPool:
             job.ended()
         return job, True
 
-    def _submit(self, job: Job[Any]) -> None:
+    def _submit(self, job: ThreadJob[Any]) -> None:
         waker = _Waker.of_this_process()
         if self.busy >= self._started and self._started < self._size:
             self._started += 1
@@ -449,7 +449,7 @@ class ThreadPool:
 
 
 class _ThreadState(threading.local):
-    job: Job[Any] | None = None
+    job: ThreadJob[Any] | None = None
 
 
 _thread_state = _ThreadState()
@@ -467,7 +467,7 @@ def release_hub() -> None:
         bell.ring()
 
 
-def _work(jobs: Mailbox[Job[Any] | None], waker: _Waker) -> None:
+def _work(jobs: Mailbox[ThreadJob[Any] | None], waker: _Waker) -> None:
     """Runs jobs in a native thread. The thread holds no reference to the pool, so that the pool can be collected."""
     while (job := jobs.get()) is not None:
         _thread_state.job = job
@@ -482,7 +482,7 @@ def _work(jobs: Mailbox[Job[Any] | None], waker: _Waker) -> None:
         del job
 
 
-def _end_threads(jobs: Mailbox[Job[Any] | None], count: int) -> None:
+def _end_threads(jobs: Mailbox[ThreadJob[Any] | None], count: int) -> None:
     for _ in range(count):
         jobs.put(None)
 
@@ -494,9 +494,9 @@ class _Waker:
 
     def __init__(self) -> None:
         self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        self._done: collections.deque[Job[Any]] = collections.deque()
+        self._done: collections.deque[ThreadJob[Any]] = collections.deque()
         self.pid = os.getpid()
-        self.bell = Bell()
+        self.bell = WakeupEvent()
         eventlet.hubs.get_hub().add(READ, self._fd, self._wake, self._throw, lambda: None)
 
     @classmethod
@@ -505,7 +505,7 @@ class _Waker:
             cls._instance = cls()
         return cls._instance
 
-    def finished(self, job: Job[Any]) -> None:
+    def finished(self, job: ThreadJob[Any]) -> None:
         self._done.append(job)
         os.eventfd_write(self._fd, 1)
 

@@ -12,12 +12,12 @@ from urllib.parse import parse_qsl, unquote, unquote_plus
 
 from objstore.authz.operation import GrantedBy, Permission, S3Request, Values, copy_source_value, tag_values
 from objstore.authz.policy.condition_keys import COPY_SOURCE
-from objstore.authz.policy.conditions import JUDGED_HEADERS
+from objstore.authz.policy.conditions import CONDITION_HEADERS
 from objstore.authz.s3_acl import OWNER_FULL_CONTROL
 from objstore.core.http.headers import environ_key
 from objstore.http.wsgi.environ import S3_REQUEST, Environ
-from objstore.s3.auth.authentication import Signed
-from objstore.s3.protocol.target import Target
+from objstore.s3.auth.authentication import VerifiedSignature
+from objstore.s3.protocol.target import S3Target
 
 _BUCKET_ACTIONS = {
     "GET": {
@@ -71,7 +71,7 @@ _PLAIN = {
     if "" in names
 }
 """The actions of requests without parameters, by method and by whether the target is a bucket."""
-_HEADER_KEYS = {environ_key(name): f"s3:{name}" for name in JUDGED_HEADERS}
+_HEADER_KEYS = {environ_key(name): f"s3:{name}" for name in CONDITION_HEADERS}
 """The condition key of a header, by its environ key."""
 _TAGGING = "HTTP_X_AMZ_TAGGING"
 _HEADERS = frozenset({*_HEADER_KEYS, _TAGGING, "HTTP_X_AMZ_TAGGING_DIRECTIVE"})
@@ -84,7 +84,7 @@ _CONTENT_ONLY = {"HTTP_X_AMZ_CONTENT_SHA256"}
 """The one header of most requests. It describes the signature and not the operation."""
 
 
-def action_of(method: str, target: Target, query: Mapping[str, str]) -> str:
+def action_of(method: str, target: S3Target, query: Mapping[str, str]) -> str:
     """Returns the request's action, or '' if policies have no name for it."""
     if target.bucket is None:
         return "s3:ListAllMyBuckets"
@@ -97,7 +97,7 @@ def action_of(method: str, target: Target, query: Mapping[str, str]) -> str:
 
 
 def s3_request(
-    environ: Mapping[str, Any], target: Target, query: Mapping[str, str], signed: Signed | None = None
+    environ: Mapping[str, Any], target: S3Target, query: Mapping[str, str], signed: VerifiedSignature | None = None
 ) -> S3Request:
     method: str = environ["REQUEST_METHOD"]
     if query or target.bucket is None:

@@ -28,13 +28,13 @@ from objstore.http.wsgi.environ import BucketNames, Environ, InfoService, WSGIAp
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.s3.actions import s3_request
-from objstore.s3.auth.authentication import Signed
+from objstore.s3.auth.authentication import VerifiedSignature
 from objstore.s3.auth.payload import Payload
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.documents import BODY_BYTES_MAX
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import METADATA_BYTES_MAX
-from objstore.s3.protocol.target import Target
+from objstore.s3.protocol.target import S3Target
 from objstore.s3.settings import S3Settings
 
 SOURCE = "S3"
@@ -62,14 +62,14 @@ _REASON_BYTES_MAX = 1024
 _READ_BYTES = 1 << 18
 
 
-class Guard(Protocol):
+class WriteGuard(Protocol):
     """A precondition of a write (conditions.py)."""
 
     def refusal(self) -> Response | None:
         """Returns a response that refuses the write, or None. Implements BeforeCommit."""
 
 
-class Call:
+class S3Call:
     """One S3 request, with the methods that an operation needs to execute it.
 
     signed: The verified signature, or None for an anonymous client.
@@ -83,9 +83,9 @@ class Call:
         self,
         app: WSGIApp,
         environ: Environ,
-        target: Target,
+        target: S3Target,
         query: Mapping[str, str],
-        signed: Signed | None,
+        signed: VerifiedSignature | None,
         payload: Payload | None,
         settings: S3Settings,
         account: str | None = None,
@@ -178,7 +178,7 @@ class Call:
         query: str = "",
         headers: Mapping[str, str] | None = None,
         has_body: bool = False,
-        condition: Guard | None = None,
+        condition: WriteGuard | None = None,
         facts: Mapping[str, Any] | None = None,
     ) -> SubResponse:
         """Sends the client's own request, translated, with its conditions and range. The access log shows one line.
@@ -282,7 +282,7 @@ class Call:
             child.update(facts)
         return call(self._app, child)
 
-    def ask_account(self, method: str, *, query: str = "") -> SubResponse:
+    def request_account(self, method: str, *, query: str = "") -> SubResponse:
         """Sends a subrequest to the signer's own account."""
         assert self.signed is not None
         path = wsgi_of(f"/v1/{self.signed.key.account}")
@@ -395,7 +395,7 @@ _FAILURES = {
 }
 
 
-def failure(status: int, about: Call) -> S3Error:
+def failure(status: int, about: S3Call) -> S3Error:
     """Returns the S3 error that corresponds to a status of the Swift API."""
     if status == HTTPStatus.CONFLICT and ("HTTP_IF_MATCH" in about.environ or "HTTP_IF_NONE_MATCH" in about.environ):
         return S3Error("ConditionalRequestConflict")

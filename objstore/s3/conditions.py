@@ -12,16 +12,16 @@ from dataclasses import dataclass
 
 from objstore.core.http.conditional import entity_tags
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import SETTLES
+from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
 from objstore.http.wsgi.response import Response
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol import etags
 from objstore.s3.protocol.errors import S3Error
 
-Facts = Mapping[str, object]
+EnvironEntries = Mapping[str, object]
 
 
-class Condition:
+class Precondition:
     """A requirement on the current state of the object that a write targets."""
 
     __slots__ = ()
@@ -30,9 +30,9 @@ class Condition:
         """Checks the precondition before the write. Raises S3Error if it fails even after in-doubt writes are
         resolved."""
         if self.refusal() is not None:
-            self.judge({SETTLES: True})
+            self.judge({RESOLVES_IN_DOUBT: True})
 
-    def judge(self, facts: Facts) -> None:
+    def judge(self, facts: EnvironEntries) -> None:
         """Raises S3Error if the precondition fails now. facts holds environ entries for the read that checks it."""
         raise NotImplementedError
 
@@ -46,15 +46,15 @@ class Condition:
 
 
 @dataclass(frozen=True, slots=True)
-class WriteCondition(Condition):
+class WriteCondition(Precondition):
     """If-Match and If-None-Match. Each field holds unquoted entity tags, or None if the header is absent."""
 
-    call: Call
+    call: S3Call
     match: tuple[str, ...] | None
     none_match: tuple[str, ...] | None
 
     @classmethod
-    def of(cls, call: Call) -> WriteCondition | None:
+    def of(cls, call: S3Call) -> WriteCondition | None:
         """Returns the request's precondition, or None if it has none or the proxy handles it."""
         match, none_match = call.environ.get("HTTP_IF_MATCH"), call.environ.get("HTTP_IF_NONE_MATCH")
         if match is None and none_match in (None, "*"):
@@ -65,7 +65,7 @@ class WriteCondition(Condition):
             None if none_match is None else entity_tags(none_match, weakly=True),
         )
 
-    def judge(self, facts: Facts) -> None:
+    def judge(self, facts: EnvironEntries) -> None:
         etag = _current_etag(self.call, facts)
         if self.match is not None:
             if etag is None:
@@ -76,7 +76,7 @@ class WriteCondition(Condition):
             raise S3Error("PreconditionFailed", fields={"Condition": "If-None-Match"})
 
 
-def _current_etag(call: Call, facts: Facts) -> str | None:
+def _current_etag(call: S3Call, facts: EnvironEntries) -> str | None:
     """Returns the ETag of the call's object, or None if the object does not exist. Raises S3Error."""
     response = call.ask("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
     if response.status == HTTPStatus.NOT_FOUND:

@@ -15,7 +15,7 @@ from objstore.s3.protocol.errors import S3Error
 _logger = logging.getLogger("objstore.s3")
 
 
-def failed(environ: Environ, error: Exception) -> Response:
+def failure_response(environ: Environ, error: Exception) -> Response:
     """Returns the response to a request that raised this error. An unexpected error is logged."""
     if isinstance(error, S3Error):
         return _response(environ, error)

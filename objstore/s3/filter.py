@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from typing import Any
 
-from objstore.authz.access_keys import AccessKeys, SeveralAccessKeys, is_signed
+from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import NO_ROUTE, lowered, title
@@ -22,17 +22,17 @@ from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGI
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.s3.auth.authentication import Authentication, payload_of
-from objstore.s3.call import Call
-from objstore.s3.failures import failed
+from objstore.s3.call import S3Call
+from objstore.s3.failures import failure_response
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import preflight, with_cors_headers
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import query_of
-from objstore.s3.protocol.target import bucket_of_host, is_bucket_name, is_taken, target_of
+from objstore.s3.protocol.target import bucket_of_host, is_bucket_name, is_reserved, target_of
 from objstore.s3.routes import check_headers, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
-from objstore.s3.swift_tags import StorageTags
+from objstore.s3.swift_tags import SwiftTags
 
 _SWIFT_PREFIX = "/v1/"
 _SWIFT_HEADERS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
@@ -43,7 +43,7 @@ _NO_ROUTE = title(NO_ROUTE)
 class S3:
     def __init__(self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None) -> None:
         self._app = app
-        self._swift_app = SwiftSharing(StorageTags(app, settings))
+        self._swift_app = SwiftSharing(SwiftTags(app, settings))
         self._settings = settings
         self._clock = clock or SystemClock()
         self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
@@ -52,7 +52,7 @@ class S3:
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
         """Receives the access keys of the auth filters behind this one. The loader calls this as it builds the
         pipeline."""
-        self._authentication = Authentication(SeveralAccessKeys(sources), self._settings)
+        self._authentication = Authentication(CombinedAccessKeys(sources), self._settings)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         environ[keys.REGION] = self._settings.location
@@ -111,18 +111,18 @@ class S3:
         try:
             return self._execute(environ, bucket)
         except Exception as error:  # This is the request boundary. An S3 client gets XML for every failure.
-            return failed(environ, error)
+            return failure_response(environ, error)
 
     def _execute(self, environ: Environ, bucket: str | None) -> Response:
         """Authenticates the request and runs its operation. Raises S3Error."""
-        if sts.is_asked(environ):
-            return sts.answer(environ, self._authentication, self._clock.now().seconds)
+        if sts.is_sts_request(environ):
+            return sts.respond(environ, self._authentication, self._clock.now().seconds)
         target = target_of(environ["PATH_INFO"], bucket)
         query = query_of(environ).values
         signed = None
         if environ["REQUEST_METHOD"] == "OPTIONS":
             # The URL may be presigned, but its signature is for the request that follows the preflight.
-            call = Call(self._app, environ, target, query, None, None, self._settings)
+            call = S3Call(self._app, environ, target, query, None, None, self._settings)
             return preflight(call, self._authentication.account_named(query))
         if is_signed(environ):
             signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
@@ -130,7 +130,7 @@ class S3:
         operation = operation_of(environ["REQUEST_METHOD"], target, query)
         check_headers(environ)
         payload = payload_of(environ, signed)
-        call = Call(self._app, environ, target, query, signed, payload, self._settings)
+        call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
         expected = environ.get("HTTP_X_AMZ_EXPECTED_BUCKET_OWNER")
         if expected is not None and target.bucket is not None and expected != call.owner:
             raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")
@@ -147,7 +147,7 @@ def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | Non
     if bucket_of_host is not None:
         return bucket_of_host if is_bucket_name(bucket_of_host) else None
     first = path[1:].partition("/")[0]
-    return first if is_bucket_name(first) and not is_taken(first) else None
+    return first if is_bucket_name(first) and not is_reserved(first) else None
 
 
 @lru_cache(maxsize=4096)
@@ -161,7 +161,7 @@ def _shown_name(name: str) -> str:
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], WSGIApp]:
     settings = settings_for(S3Settings, global_conf, local_conf)
     if not settings.enabled:
-        return lambda app: StorageTags(app, settings)
+        return lambda app: SwiftTags(app, settings)
     capabilities.register(
         "s3api",
         max_bucket_listing=settings.max_bucket_listing,

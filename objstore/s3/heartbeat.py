@@ -17,11 +17,11 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.heartbeat import INTERVAL_S, HeartbeatBody
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
-from objstore.s3.failures import failed
+from objstore.s3.failures import failure_response
 from objstore.s3.protocol.documents import HEAD
 
 
-def patient(environ: Environ, work: Callable[[], Response], interval_s: float = INTERVAL_S) -> Response:
+def with_heartbeat(environ: Environ, work: Callable[[], Response], interval_s: float = INTERVAL_S) -> Response:
     """Returns the XML response of `work`, or a heartbeat response if `work` takes longer than interval_s.
 
     `work` must not read the request's body. An exception that it raises within the interval propagates.
@@ -38,7 +38,7 @@ def patient(environ: Environ, work: Callable[[], Response], interval_s: float = 
         try:
             response: Response = done.wait()
         except Exception as error:  # This is the request boundary, because the status has been sent.
-            response = failed(environ, error)
+            response = failure_response(environ, error)
         finally:
             task.kill()  # If the client has disconnected, the work is abandoned like an interrupted upload.
         assert isinstance(response.body, bytes)

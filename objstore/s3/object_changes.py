@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.s3.call import Call, query_of_version
+from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import repeated_headers
 
@@ -18,7 +18,7 @@ _TRIES = 10
 """The most attempts to change an object that other clients keep changing."""
 
 
-def head_object(call: Call, *, is_newest: bool = False) -> dict[str, str]:
+def head_object(call: S3Call, *, is_newest: bool = False) -> dict[str, str]:
     """Returns the headers of the object, or of the version that the client names. Raises S3Error.
 
     is_newest: Use the newest state that any single replica has.
@@ -34,7 +34,7 @@ def head_object(call: Call, *, is_newest: bool = False) -> dict[str, str]:
 
 
 def change_object(
-    call: Call,
+    call: S3Call,
     headers: Mapping[str, str],
     changes: Callable[[Mapping[str, str]], Mapping[str, str]],
     *,

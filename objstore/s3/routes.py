@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.s3.access import acls, policies, public_access
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.operations import (
     attributes,
     buckets,
@@ -25,11 +25,11 @@ from objstore.s3.operations import (
     versions,
 )
 from objstore.s3.operations.multipart import completion, parts, uploads
-from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import SUBRESOURCES as SUBRESOURCES
-from objstore.s3.protocol.target import Target
+from objstore.s3.protocol.target import S3Target
 
-Operation = Callable[[Call], Response]
+Operation = Callable[[S3Call], Response]
 
 TABLES: tuple[Mapping[tuple[str, str, str], Operation], ...] = (
     buckets.OPERATIONS,
@@ -90,11 +90,11 @@ _REFUSED_KEYS = frozenset(_REFUSED)
 _DISABLED_VALUES = frozenset({"", "false", "OFF"})
 
 
-def level(target: Target) -> str:
+def level(target: S3Target) -> str:
     return "object" if target.key is not None else "bucket" if target.bucket is not None else "service"
 
 
-def operation_of(method: str, target: Target, query: Mapping[str, str]) -> Operation:
+def operation_of(method: str, target: S3Target, query: Mapping[str, str]) -> Operation:
     """Returns the function that handles a request. Raises S3Error if the operation is not supported."""
     subresources = [name for name in query if name in SUBRESOURCES] if query else []
     if len(subresources) > 1:
@@ -104,7 +104,7 @@ def operation_of(method: str, target: Target, query: Mapping[str, str]) -> Opera
     if found is not None:
         return found
     if subresource:
-        raise unserved(f"{method} ?{subresource}")
+        raise not_implemented(f"{method} ?{subresource}")
     raise S3Error("MethodNotAllowed", f"This resource does not support {method}.", {"Method": method})
 
 
@@ -113,4 +113,4 @@ def check_headers(environ: Environ) -> None:
     if not _REFUSED_KEYS.isdisjoint(environ):
         for key in sorted(_REFUSED_KEYS & environ.keys()):
             if environ[key] not in _DISABLED_VALUES:
-                raise unserved(_REFUSED[key])
+                raise not_implemented(_REFUSED[key])

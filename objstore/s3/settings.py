@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-from objstore.config.settings import Kind, Settings, boolean, names, number, setting, text
+from objstore.config.settings import Settings, SettingType, boolean, names, number, setting, text
 
 
 def _urls_or_boolean(value: str) -> bool | Literal["urls"]:
@@ -29,7 +29,7 @@ class S3Settings(Settings):
     )
     allow_signature_v2: bool | Literal["urls"] = setting(
         "urls",
-        Kind(_urls_or_boolean, "urls, yes or no"),
+        SettingType(_urls_or_boolean, "urls, yes or no"),
         "Where to accept signature version 2, which covers less of a request than version 4. urls: only in presigned "
         "URLs, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization header. no: nowhere.",
     )

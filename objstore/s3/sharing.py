@@ -21,9 +21,9 @@ from objstore.core.info import ContainerInfo
 from objstore.http.status import is_success
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp, client_path_of
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.target import is_bucket_name, is_taken
+from objstore.s3.protocol.target import is_bucket_name, is_reserved
 
 _OBJECT_ACL = environ_key(OBJECT_ACL)
 _EXPOSED = "access-control-expose-headers"
@@ -56,7 +56,7 @@ class SwiftSharing:
         return self._app(environ, start)
 
 
-def require_name(call: Call, grantees: Iterable[str]) -> None:
+def require_name(call: S3Call, grantees: Iterable[str]) -> None:
     """Claims the bucket's name before an authorized S3 operation grants access outside the bucket's account.
 
     Raises S3Error if another account has the name: the grantees would reach that account's bucket instead."""
@@ -67,7 +67,7 @@ def require_name(call: Call, grantees: Iterable[str]) -> None:
         raise S3Error("ServiceUnavailable")
 
 
-def claim_for_upload(call: Call, stored: Mapping[str, str]) -> None:
+def claim_for_upload(call: S3Call, stored: Mapping[str, str]) -> None:
     """Claims the bucket's name after an upload with an ACL has succeeded. The upload stands even if the name is taken.
 
     stored: the environ keys that the object was stored with."""
@@ -78,12 +78,12 @@ def claim_for_upload(call: Call, stored: Mapping[str, str]) -> None:
             _claim(call.environ, call.account, call.bucket)
 
 
-def _needs_name(call: Call, grantees: Iterable[str]) -> bool:
+def _needs_name(call: S3Call, grantees: Iterable[str]) -> bool:
     return keys.BUCKET_NAMES in call.environ and any(_is_outsider(name, call.account) for name in grantees)
 
 
 def _is_valid(name: str) -> bool:
-    return is_bucket_name(name) and not is_taken(name)
+    return is_bucket_name(name) and not is_reserved(name)
 
 
 def _claim(environ: Environ, account: str, container: str) -> Naming:

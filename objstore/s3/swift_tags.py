@@ -24,11 +24,11 @@ from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, page, plain
 from objstore.s3.actions import amend
-from objstore.s3.call import Call, query_of_version
+from objstore.s3.call import S3Call, query_of_version
 from objstore.s3.operations import tagging
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.tags import BUCKET_TAGS_MAX, OBJECT_TAGS_MAX, Tags, checked
-from objstore.s3.protocol.target import Target
+from objstore.s3.protocol.target import S3Target
 from objstore.s3.settings import S3Settings
 
 PARAMETER = "tags-of"
@@ -38,7 +38,7 @@ _METHODS = {"GET": "GET", "POST": "PUT"}
 """The S3 method for each method of the Swift API."""
 
 
-class StorageTags:
+class SwiftTags:
     def __init__(self, app: WSGIApp, settings: S3Settings) -> None:
         self._app = app
         self._settings = settings
@@ -48,7 +48,7 @@ class StorageTags:
             return self._app(environ, start_response)
         return _respond(call)(environ, start_response)
 
-    def _call(self, environ: Environ) -> Call | None:
+    def _call(self, environ: Environ) -> S3Call | None:
         """Returns the equivalent S3 call, or None if the request is not about tags."""
         query, path = Request(environ).query, client_path_of(environ)
         method = _METHODS.get(environ["REQUEST_METHOD"])
@@ -56,12 +56,12 @@ class StorageTags:
             return None
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_query = {"tagging": ""} | ({"versionId": query["version-id"]} if "version-id" in query else {})
-        target = Target(path.container, query[PARAMETER] or None)
+        target = S3Target(path.container, query[PARAMETER] or None)
         s3_environ = {**environ, "REQUEST_METHOD": method}
-        return Call(self._app, s3_environ, target, s3_query, None, None, self._settings, account=path.account)
+        return S3Call(self._app, s3_environ, target, s3_query, None, None, self._settings, account=path.account)
 
 
-def _respond(call: Call) -> Response:
+def _respond(call: S3Call) -> Response:
     try:
         new_tags: Tags = {}
         if call.method != "GET":
@@ -86,7 +86,7 @@ def _respond(call: Call) -> Response:
         return plain(status_of(error) or HTTPStatus.BAD_REQUEST, error.reason)
 
 
-def _tags_in_body(call: Call, most: int) -> Tags:
+def _tags_in_body(call: S3Call, most: int) -> Tags:
     """Parses and validates the tags in the request's body. Raises BadRequest or S3Error."""
     try:
         pairs = json.loads(call.body(_BODY_BYTES_MAX), object_pairs_hook=tuple)

@@ -28,7 +28,7 @@ class ClientChecksum(NamedTuple):
     digest: bytes
 
 
-def has_witness(headers: Mapping[str, str]) -> bool:
+def has_server_checksum(headers: Mapping[str, str]) -> bool:
     """Returns whether the metadata has an ETag or a CRC32C against which the body can be verified."""
     return bool(headers.get(ETAG) or headers.get(CRC_HEADER))
 
@@ -45,7 +45,7 @@ def client_checksum(headers: Mapping[str, str]) -> ClientChecksum | None:
     algorithm, _, value = first.partition("=")
     if parameters.get("type", "FULL_OBJECT") != "FULL_OBJECT":
         return None
-    if algorithm not in CRCS and (has_witness(headers) or algorithm not in _HASHES):
+    if algorithm not in CRCS and (has_server_checksum(headers) or algorithm not in _HASHES):
         return None
     try:
         return ClientChecksum(algorithm, b64decode(value, validate=True))

@@ -19,8 +19,8 @@ from objstore.runtime.checksum import crc_text, parse_crc
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.outbox.pending import DeferredUpdate
 from objstore.storage.files.resolve import LiveSet
-from objstore.storage.files.scrub import Overlooked
-from objstore.wire.consistency.promise import Order, Unkept
+from objstore.storage.files.scrub import ScrubResult
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
@@ -48,7 +48,7 @@ class Absent:
     timestamp: Timestamp | None = None
 
 
-class Body(Protocol):
+class StoredBody(Protocol):
     """The stored bytes of one object, open for reading."""
 
     @property
@@ -85,7 +85,7 @@ class StoredObject:
     content_type_timestamp: Timestamp
     size: int
     headers: dict[str, str]
-    body: Body
+    body: StoredBody
 
     @property
     def etag(self) -> str:
@@ -144,7 +144,7 @@ class Writer(Protocol):
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         """Durably stores the upload as the object, and removes what it supersedes.
 
@@ -161,7 +161,7 @@ class Writer(Protocol):
     ) -> None: ...
 
 
-class ChangeMark(Protocol):
+class IntentMarker(Protocol):
     """A record on a drive of the time since which a process has had unfinished changes there.
 
     See storage/files/outbox/intent_markers.py.
@@ -190,7 +190,7 @@ class Engine(Protocol):
     def live(self, address: ObjectAddress) -> LiveSet:
         """Returns the live set of an object, with its timestamps, without opening a file. Raises DeviceUnavailable."""
 
-    def check_room(self, device: str, incoming_bytes: int) -> None:
+    def check_free_space(self, device: str, incoming_bytes: int) -> None:
         """Raises InsufficientStorage if an upload of this size would reach the drive's reserve."""
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
@@ -205,7 +205,7 @@ class Engine(Protocol):
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         """Stores a body that is complete in memory, like create(), write() and commit() in one call.
 
@@ -220,7 +220,7 @@ class Engine(Protocol):
         content_type_timestamp: Timestamp | None,
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         """Replaces the user metadata.
 
@@ -233,7 +233,7 @@ class Engine(Protocol):
         timestamp: Timestamp,
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         """Writes a tombstone, whether or not the object exists.
 
@@ -254,7 +254,7 @@ class Engine(Protocol):
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         """Releases the promise to the write with this timestamp, which will not arrive."""
 
-    def unkept(self, address: ObjectAddress) -> list[Unkept]:
+    def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         """Returns the promises that were neither fulfilled nor released: the last one, and the newest before it."""
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
@@ -278,7 +278,7 @@ class Engine(Protocol):
         relist: Lists the suffix directories instead of trusting the stored hashes to name them all.
         """
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> Overlooked:
+    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
         """Scrubs a partition, and returns the suffixes that need rehashing although they are not invalidated.
 
         See storage/files/scrub.py.
@@ -292,5 +292,5 @@ class Engine(Protocol):
     ) -> None:
         """Durably stores a container update as an async pending, for the object updater."""
 
-    def mark(self, device: str, since_ns: int) -> ChangeMark:
+    def mark(self, device: str, since_ns: int) -> IntentMarker:
         """Durably creates this process's intent marker on a drive, with changes open since since_ns."""

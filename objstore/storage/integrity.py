@@ -15,7 +15,7 @@ from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG
 _DELETE_AT = "x-delete-at"
 
 
-def metadata_verdict(
+def metadata_problem(
     headers: Mapping[str, str], size_bytes: int, *, hash_of_name: str, directory_hash: str
 ) -> str | None:
     """Checks the metadata. `headers` has lower-case names, and size_bytes is the size of the file."""
@@ -32,7 +32,7 @@ def metadata_verdict(
     return None
 
 
-def body_verdict(headers: Mapping[str, str], *, md5_hex: str, crc32c: int) -> str | None:
+def body_problem(headers: Mapping[str, str], *, md5_hex: str, crc32c: int) -> str | None:
     """Checks the MD5 and the CRC32C of the whole body against the metadata."""
     etag = headers.get(ETAG, "").strip('"').lower()
     if etag and etag != md5_hex:
@@ -43,7 +43,7 @@ def body_verdict(headers: Mapping[str, str], *, md5_hex: str, crc32c: int) -> st
     return None
 
 
-def client_verdict(headers: Mapping[str, str], found: ClientChecksum | None) -> str | None:
+def client_checksum_problem(headers: Mapping[str, str], found: ClientChecksum | None) -> str | None:
     """Checks the body against the checksum that its S3 client supplied.
 
     found: The body's actual checksum, computed with the algorithm of client_checksum(headers).

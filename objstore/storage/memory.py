@@ -31,10 +31,10 @@ from objstore.storage.engine import (
 from objstore.storage.files.hashes import hash_parts
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.promises import Admission, Machine, Promise, refuse_newer, unkept
+from objstore.storage.files.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
 from objstore.storage.files.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
-from objstore.storage.files.scrub import Overlooked
-from objstore.wire.consistency.promise import Order, Unkept
+from objstore.storage.files.scrub import ScrubResult
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 
 @dataclass(slots=True)
@@ -70,7 +70,7 @@ class MemoryBody:
 
 
 @dataclass(slots=True)
-class MemoryMark:
+class MemoryIntentMarker:
     """An intent marker in memory. `values` is the history of its (since_ns, is_idle) values."""
 
     values: list[tuple[int, bool]]
@@ -108,7 +108,7 @@ class MemoryEngine:
     promises: dict[_Key, Promise] = field(default_factory=dict)
     earlier_promises: dict[_Key, Promise] = field(default_factory=dict)
     deferred: list[tuple[str, int, str, Timestamp, DeferredUpdate]] = field(default_factory=list)
-    marks: list[MemoryMark] = field(default_factory=list)
+    marks: list[MemoryIntentMarker] = field(default_factory=list)
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         self._check(address.device)
@@ -138,7 +138,7 @@ class MemoryEngine:
         self._check(address.device)
         return resolve(self.directories.get(_key_of(address), {}))
 
-    def check_room(self, device: str, incoming_bytes: int) -> None:
+    def check_free_space(self, device: str, incoming_bytes: int) -> None:
         self._check(device)
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
@@ -154,7 +154,7 @@ class MemoryEngine:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         self._admit(address, timestamp, order)
         stored = data_headers(timestamp, headers, len(body), crc)
@@ -168,7 +168,7 @@ class MemoryEngine:
         content_type_timestamp: Timestamp | None,
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         self._admit(address, timestamp, order, is_post=True)
         stored = {TIMESTAMP: timestamp.internal, **headers}
@@ -182,7 +182,7 @@ class MemoryEngine:
         timestamp: Timestamp,
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         self._admit(address, timestamp, order)
         self.put_file(address, tombstone_name(timestamp), MemoryFile({TIMESTAMP: timestamp.internal}))
@@ -191,7 +191,7 @@ class MemoryEngine:
         live, now = self.live(address), self._boot_time()
         refuse_newer(address.name, live, timestamp, data, touched)
         found = self.promises.get(_key_of(address))
-        if found is not None and found.holds_off(now):
+        if found is not None and found.blocks_others(now):
             raise Promised(address.name, found.timestamp)
         if found is not None and found.is_later_than(self.earlier_promises.get(_key_of(address))):
             self.earlier_promises[_key_of(address)] = found
@@ -203,19 +203,21 @@ class MemoryEngine:
             if found is not None and found.timestamp == timestamp:
                 del promises[_key_of(address)]
 
-    def unkept(self, address: ObjectAddress) -> list[Unkept]:
-        return unkept(
+    def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
+        return unresolved_promises(
             self.promises.get(_key_of(address)), self.earlier_promises.get(_key_of(address)), self._boot_time()
         )
 
-    def _admit(self, address: ObjectAddress, timestamp: Timestamp, order: Order, *, is_post: bool = False) -> None:
+    def _admit(self, address: ObjectAddress, timestamp: Timestamp, order: WriteOrder, *, is_post: bool = False) -> None:
         found = self.promises.get(_key_of(address))
-        Admission(timestamp, order, self._boot_time, is_post).check(found, address.name, lambda: self.live(address))
-        if order is Order.PROMISED:
+        WriteAdmission(timestamp, order, self._boot_time, is_post).check(
+            found, address.name, lambda: self.live(address)
+        )
+        if order is WriteOrder.PROMISED:
             del self.promises[_key_of(address)]
 
-    def _boot_time(self) -> Machine:
-        return Machine("memory", self.clock.monotonic())
+    def _boot_time(self) -> BootTime:
+        return BootTime("memory", self.clock.monotonic())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         files = self.directories.get(_key_of(address))
@@ -247,9 +249,9 @@ class MemoryEngine:
                 digest.update("".join(parts).encode())
         return {suffix: digest.hexdigest() for suffix, digest in digests.items()}
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> Overlooked:
+    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
         self._check(device)
-        return Overlooked()
+        return ScrubResult()
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         self._check(device)
@@ -260,9 +262,9 @@ class MemoryEngine:
         self._check(device)
         self.deferred.append((device, policy_index, hash_hex, timestamp, update))
 
-    def mark(self, device: str, since_ns: int) -> MemoryMark:
+    def mark(self, device: str, since_ns: int) -> MemoryIntentMarker:
         self._check(device)
-        self.marks.append(MemoryMark([(since_ns, False)]))
+        self.marks.append(MemoryIntentMarker([(since_ns, False)]))
         return self.marks[-1]
 
     def put_file(self, address: ObjectAddress, name: str, file: MemoryFile) -> None:
@@ -312,7 +314,7 @@ class _MemoryWriter:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         self._engine.store(self._address, self._content, self._crc, timestamp, headers, order=order)
 

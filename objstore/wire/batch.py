@@ -26,9 +26,9 @@ from objstore.core.errors import BadRequest
 METHOD = "BATCH"
 METHODS = ("HEAD", "DELETE")
 REQUESTS_AT_MOST = 64
-QUESTION_BYTES = 1 << 20
+REQUEST_BYTES = 1 << 20
 """This exceeds the longest request: 64 object and container names with every byte escaped."""
-ANSWER_BYTES = 1 << 23
+RESPONSE_BYTES = 1 << 23
 """This exceeds the longest expected response: 64 objects with the most metadata that a client may set, escaped."""
 _NAME = re.compile(r"[!#$%&'*+\-.^_`|~0-9a-z]+")
 _VALUE = re.compile(r"[^\0-\x1f\x7f\u0100-\U0010ffff]*")
@@ -36,7 +36,7 @@ _PATH = re.compile(r"/[\x21-\x7e]+")
 _EXPECTED = "expected a JSON list of [method, path, headers]"
 
 
-class Item(NamedTuple):
+class BatchItem(NamedTuple):
     """One request. Header names are in lower case, and values are WSGI strings."""
 
     method: str
@@ -44,21 +44,21 @@ class Item(NamedTuple):
     headers: Mapping[str, str]
 
 
-class Answered(NamedTuple):
+class BatchItemResponse(NamedTuple):
     """One response. Header names are in lower case."""
 
     status: int
     headers: dict[str, str]
 
 
-def question(items: Sequence[Item]) -> bytes:
+def encode_request(items: Sequence[BatchItem]) -> bytes:
     return json.dumps(items, separators=(",", ":")).encode()
 
 
-def parse_question(body: bytes) -> list[Item]:
+def parse_request(body: bytes) -> list[BatchItem]:
     """Parses a request body. Raises BadRequest, in which case no item is executed."""
     try:
-        items = [Item(*row) for row in json.loads(body)]
+        items = [BatchItem(*row) for row in json.loads(body)]
     except (ValueError, TypeError, RecursionError):
         raise BadRequest(_EXPECTED) from None
     if not 0 < len(items) <= REQUESTS_AT_MOST:
@@ -76,14 +76,14 @@ def parse_question(body: bytes) -> list[Item]:
     return items
 
 
-def answer(answers: Sequence[Answered]) -> bytes:
+def encode_response(answers: Sequence[BatchItemResponse]) -> bytes:
     return json.dumps(answers, separators=(",", ":")).encode()
 
 
-def parse_answer(body: bytes, count: int) -> list[Answered]:
+def parse_response(body: bytes, count: int) -> list[BatchItemResponse]:
     """Parses the response to `count` requests. Raises ValueError if it is invalid."""
     try:
-        responses = [Answered(*row) for row in json.loads(body)]
+        responses = [BatchItemResponse(*row) for row in json.loads(body)]
     except (TypeError, RecursionError) as error:
         raise ValueError(f"not a list of [status, headers]: {error}") from None
     if len(responses) != count:

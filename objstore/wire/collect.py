@@ -34,13 +34,13 @@ OBJECT_BYTES = 1 << 20
 """The largest object that is collected. A GET does not verify larger objects before responding either."""
 HELD_BYTES = 1 << 20
 """The most bytes of all bodies that either side holds in memory. Larger responses are streamed."""
-QUESTION_BYTES = 1 << 18
+REQUEST_BYTES = 1 << 18
 """This exceeds the longest request: 16 object and container names with every byte escaped."""
 _MANIFEST_HEADERS = ("x-object-manifest", "x-static-large-object")
 _SYSMETA = ("x-object-sysmeta-", "x-object-transient-sysmeta-")
 
 
-class Wanted(NamedTuple):
+class CollectItem(NamedTuple):
     """An object as the requester expects it. name is /account/container/object as text, and etag has no quotes."""
 
     partition: str
@@ -49,15 +49,15 @@ class Wanted(NamedTuple):
     size: int
 
 
-def question(wanted: Sequence[Wanted]) -> bytes:
+def encode_request(wanted: Sequence[CollectItem]) -> bytes:
     return json.dumps(wanted, separators=(",", ":")).encode()
 
 
-def parse_question(body: bytes) -> list[Wanted]:
+def parse_request(body: bytes) -> list[CollectItem]:
     """Parses a request body. Raises BadRequest."""
     try:
         rows = json.loads(body)
-        wanted = [Wanted(*row) for row in rows]
+        wanted = [CollectItem(*row) for row in rows]
     except (ValueError, TypeError, RecursionError):
         raise BadRequest("expected a JSON list of [partition, name, etag, size]") from None
     if not 0 < len(wanted) <= OBJECTS_AT_MOST:
@@ -84,11 +84,11 @@ def here(are_here: Iterable[bool]) -> str:
     return "".join("1" if is_here else "0" for is_here in are_here)
 
 
-def total_bytes(wanted: Iterable[Wanted]) -> int:
+def total_bytes(wanted: Iterable[CollectItem]) -> int:
     return sum(each.size for each in wanted)
 
 
-def are_here(digits: str, length: int, wanted: Sequence[Wanted]) -> list[bool]:
+def are_here(digits: str, length: int, wanted: Sequence[CollectItem]) -> list[bool]:
     """Returns which objects a response contains. Raises ValueError if the response is invalid.
 
     digits: The value of the HERE header.
@@ -103,7 +103,7 @@ def are_here(digits: str, length: int, wanted: Sequence[Wanted]) -> list[bool]:
     return found
 
 
-def split(data: memoryview, wanted: Sequence[Wanted], found: Sequence[bool]) -> list[memoryview | None]:
+def split(data: memoryview, wanted: Sequence[CollectItem], found: Sequence[bool]) -> list[memoryview | None]:
     """Returns the bodies as views of `data`, with None for absent objects. `found` is the result of are_here()."""
     bodies: list[memoryview | None] = []
     position = 0

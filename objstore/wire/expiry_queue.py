@@ -83,7 +83,7 @@ class ExpiryQueue:
 
 
 @dataclass(frozen=True, slots=True)
-class Task:
+class ExpiryTask:
     """An entry as the expirer reads it.
 
     entry: The entry's name, which is needed to remove it.
@@ -103,7 +103,7 @@ class Task:
         return f"/v1/{self.account}/{self.container}/{self.obj}"
 
 
-def task_of(entry: str, content_type: str = "") -> Task | None:
+def task_of(entry: str, content_type: str = "") -> ExpiryTask | None:
     """Parses an entry. Returns None for a name that is not a queue entry, which the expirer then ignores."""
     when, dash, path = entry.partition("-")
     parts = path.split("/", 2)
@@ -119,4 +119,4 @@ def task_of(entry: str, content_type: str = "") -> Task | None:
     except InvalidTimestamp:
         return None
     account, container, obj = parts
-    return Task(entry, at, account, container, obj, content_type.split(";")[0].strip() == _DELETION)
+    return ExpiryTask(entry, at, account, container, obj, content_type.split(";")[0].strip() == _DELETION)

@@ -51,7 +51,7 @@ from objstore.core.http.headers import is_true
 from objstore.wire.header_values import Header
 
 CRC_FOOTER = "X-Objstore-Body-Crc32c"
-DATE_FOOTER = "X-Objstore-Timestamp"
+TIMESTAMP_FOOTER = "X-Objstore-Timestamp"
 MAX_HEAD_BYTES = 4096
 MAX_FOOTER_BYTES = 1 << 18
 _PIECE_BYTES = 65536
@@ -146,7 +146,7 @@ def ending(boundary: str, footers: Mapping[str, str]) -> bytes:
     )  # fmt: skip
 
 
-class Source(Protocol):
+class FramedBodySource(Protocol):
     """The part of http.body.RequestBody that this module uses."""
 
     def readinto(self, buffer: memoryview, /) -> int: ...
@@ -165,7 +165,7 @@ class FooterChecksumMismatch(Exception):
 class FramedBody:
     """Reads a body with footers. Call readinto() until it returns 0, then footers(), then finish()."""
 
-    def __init__(self, source: Source, framing: Framing) -> None:
+    def __init__(self, source: FramedBodySource, framing: Framing) -> None:
         """If the framing has the object's length, the data is not searched for the boundary."""
         self._source = source
         self._first = b"--" + framing.boundary.encode("latin-1")

@@ -52,7 +52,7 @@ def is_sent_whole(header: Header, stored: Mapping[str, str]) -> bool:
     return any(name in stored for name in _names(header(WHOLE_IF_PRESENT)))
 
 
-def date(headers: dict[str, str], changed: Timestamp, written: Timestamp) -> None:
+def add_timestamps(headers: dict[str, str], changed: Timestamp, written: Timestamp) -> None:
     """Adds the timestamps of the object's last change and of its body to the headers of a response."""
     headers["last-modified"] = changed.http_date
     headers["x-timestamp"] = changed.normal

@@ -54,7 +54,7 @@ BOUNDS_ONLY, COUNTS_ONLY = (title(_FORMAT), "namespace"), (title(_COUNTS_ONLY), 
 _INTEGERS = ("object_count", "bytes_used", "deleted", "state", "reported", "tombstones")
 
 
-class State(IntEnum):
+class ShardState(IntEnum):
     FOUND = 10
     CREATED = 20
     CLEAVED = 30
@@ -65,12 +65,12 @@ class State(IntEnum):
     SHRUNK = 80
 
 
-UPDATING = frozenset({State.CREATED, State.CLEAVED, State.ACTIVE, State.SHARDING})
-LISTING = frozenset({State.CLEAVED, State.ACTIVE, State.SHRINKING, State.SHARDING})
-AUDITING = UPDATING | {State.SHARDED, State.SHRINKING, State.SHRUNK}
+UPDATING = frozenset({ShardState.CREATED, ShardState.CLEAVED, ShardState.ACTIVE, ShardState.SHARDING})
+LISTING = frozenset({ShardState.CLEAVED, ShardState.ACTIVE, ShardState.SHRINKING, ShardState.SHARDING})
+AUDITING = UPDATING | {ShardState.SHARDED, ShardState.SHRINKING, ShardState.SHRUNK}
 IN_USE = UPDATING | LISTING
 """States of a range whose shard may hold current rows."""
-MOVING_OUT = frozenset({State.SHRINKING, State.SHRUNK, State.SHARDING, State.SHARDED})
+MOVING_OUT = frozenset({ShardState.SHRINKING, ShardState.SHRUNK, ShardState.SHARDING, ShardState.SHARDED})
 """States of a container's own range in which its rows belong in other containers."""
 
 
@@ -115,7 +115,7 @@ def shard_range_of(item: Any) -> ShardRange:
         texts = {key: str(item[key]) for key in ("name", "lower", "upper")}
         for text in texts.values():
             text.encode()
-        State(numbers["state"])
+        ShardState(numbers["state"])
         fields: dict[str, Any] = {**times, **numbers, **texts}
         return ShardRange(**fields, epoch=None if epoch is None else Timestamp.parse(epoch).normal)
     except (KeyError, ValueError, TypeError, AttributeError) as error:
@@ -171,14 +171,14 @@ def includes_deleted(header: Header) -> bool:
     return is_true(header("x-backend-include-deleted"))
 
 
-class Answer(NamedTuple):
+class RangeFormat(NamedTuple):
     """The format of a response with ranges. is_full includes all fields; is_unfiltered includes all ranges."""
 
     is_full: bool
     is_unfiltered: bool
 
     @classmethod
-    def to(cls, header: Header, sharding_state: str) -> Answer:
+    def to(cls, header: Header, sharding_state: str) -> RangeFormat:
         return cls(
             (header(_FORMAT) or "full").lower() != "namespace",
             (header(_OVERRIDE_FILTER) or "").lower() == sharding_state == "sharded",
@@ -212,8 +212,8 @@ def states_of(parameter: str) -> tuple[frozenset[int], bool, bool]:
                 chosen, fill = chosen | UPDATING, True
             case "auditing":
                 chosen, with_own = chosen | AUDITING, True
-            case single if single.upper() in State.__members__:
-                chosen.add(State[single.upper()])
+            case single if single.upper() in ShardState.__members__:
+                chosen.add(ShardState[single.upper()])
             case other:
                 raise BadRequest(f"Bad state {other!r}")
     return frozenset(chosen), with_own, fill

@@ -55,7 +55,7 @@ TARGETS_MAX = 32
 """The most replicas that one request may name."""
 
 
-class Target(NamedTuple):
+class UpdateTarget(NamedTuple):
     """A replica of a database: its server's address, its drive and its partition."""
 
     host: str
@@ -68,7 +68,7 @@ class Target(NamedTuple):
         return self.host, self.port
 
 
-class Node(Protocol):
+class TargetReplica(Protocol):
     """The part of ring.model.Node that this module uses."""
 
     @property
@@ -79,14 +79,14 @@ class Node(Protocol):
     def replication_address(self) -> tuple[str, int]: ...
 
 
-def targets_of(nodes: Iterable[Node], partition: int, *, use_replication: bool = False) -> list[Target]:
+def targets_of(nodes: Iterable[TargetReplica], partition: int, *, use_replication: bool = False) -> list[UpdateTarget]:
     return [
-        Target(*(node.replication_address if use_replication else node.address), node.name, str(partition))
+        UpdateTarget(*(node.replication_address if use_replication else node.address), node.name, str(partition))
         for node in nodes
     ]
 
 
-def encode(kind: str, targets: Sequence[Target]) -> list[tuple[str, str]]:
+def encode(kind: str, targets: Sequence[UpdateTarget]) -> list[tuple[str, str]]:
     """Returns the headers for targets of one partition. kind is CONTAINER, QUEUE, ACCOUNT or a value of FOOTERS."""
     if not targets:
         return []
@@ -97,7 +97,7 @@ def encode(kind: str, targets: Sequence[Target]) -> list[tuple[str, str]]:
     ]
 
 
-def decode(kind: str, header: Header) -> tuple[Target, ...]:
+def decode(kind: str, header: Header) -> tuple[UpdateTarget, ...]:
     """Parses the targets, of which there are none if the headers are absent. Raises BadRequest if they are invalid."""
     hosts, devices = header(f"{kind}-host"), header(f"{kind}-device")
     return _parsed(kind, hosts, devices, header(f"{kind}-partition")) if hosts or devices else ()
@@ -108,7 +108,7 @@ def listed(taken: Iterable[bool]) -> dict[str, str]:
     return {LISTED: ",".join([str(position) for position, is_taken in enumerate(taken) if is_taken]) or "-"}
 
 
-def taken_of(targets: Sequence[Target], headers: Mapping[str, str]) -> list[Target]:
+def taken_of(targets: Sequence[UpdateTarget], headers: Mapping[str, str]) -> list[UpdateTarget]:
     """Returns the targets of a request that have stored the row, according to its response."""
     text = headers.get(LISTED)
     if text is None:
@@ -136,14 +136,16 @@ def shard_path(header: Header) -> str | None:
 
 
 @lru_cache(maxsize=1024)
-def _parsed(kind: str, hosts: str | None, devices: str | None, partition: str | None) -> tuple[Target, ...]:
+def _parsed(kind: str, hosts: str | None, devices: str | None, partition: str | None) -> tuple[UpdateTarget, ...]:
     """Parses the headers. The result is cached, because requests for one container repeat the same values."""
     addresses, names = [_address(kind, text) for text in _listed(hosts)], _listed(devices)
     if len(addresses) != len(names) or len(names) > TARGETS_MAX:
         raise BadRequest(f"{kind}-host names {len(addresses)} servers, {kind}-device {len(names)} devices")
     if names and not partition:
         raise BadRequest(f"Missing {kind}-partition header")
-    return tuple([Target(*address, name, partition or "") for address, name in zip(addresses, names, strict=True)])
+    return tuple(
+        [UpdateTarget(*address, name, partition or "") for address, name in zip(addresses, names, strict=True)]
+    )
 
 
 def _listed(value: str | None) -> list[str]:

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.telemetry.request_history import MINUTES, RequestHistory
-from objstore.http.wsgi.environ import Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome
 from tests.browser.conftest import KEY, browser_programs
 from tests.support.cluster import Cluster, until
 
@@ -85,7 +85,7 @@ def _serve_a_day(history: Path) -> None:
             elapsed_s = 0.002 * (1 + request % 5) * busy + (
                 0.4 if is_wrong else 0.03 * busy if request % 50 == 7 else 0
             )
-            counts.observe("GET", "s3", Outcome(status, 2000 * request, 90_000, elapsed_s, 0.001, True))
+            counts.observe("GET", "s3", ExchangeOutcome(status, 2000 * request, 90_000, elapsed_s, 0.001, True))
         now_s += 60
         writer.add(counts.totals())
 

@@ -5,7 +5,7 @@ import time
 
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory
-from objstore.http.wsgi.environ import Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome
 from tests.support.cluster import until
 
 
@@ -42,7 +42,7 @@ def test_rings_are_drawn_and_told(operator):
 def test_requests_of_the_day_are_drawn_and_told_by_the_hour(operator, cluster):
     counts = RequestCounts("proxy")
     for _ in range(1234):
-        counts.observe("GET", "swift", Outcome(200, 0, 0, 0.3, 0.1, True))
+        counts.observe("GET", "swift", ExchangeOutcome(200, 0, 0, 0.3, 0.1, True))
     # As if a proxy had written it before this one.
     RequestHistory(cluster.directory.request_history, counts, lambda: time.time() - 60).add(counts.totals())
     operator.follows("Requests")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.cluster.local.servers import glance
+from objstore.cluster.local.servers import scan_servers
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
 from tests.support.s3 import signed_headers
@@ -40,6 +40,6 @@ def test_status_says_what_is_promised(cluster, options):
 
 
 def test_storage_servers_say_that_they_take_part(cluster):
-    for server in glance(cluster.directory):
+    for server in scan_servers(cluster.directory):
         if server.node != "-":
             assert ("X-Objstore-Consistency", "strong") in cluster.ask("OPTIONS", "/", address=server.address).headers

@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from objstore.cli.doctor.drives import of_disks
+from objstore.cli.doctor.drives import check_drives
 from objstore.cluster.local.servers import read_servers
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.machines import Machines
@@ -59,7 +59,7 @@ def test_swapped_drives_are_refused_until_they_are_swapped_back(cluster):
     assert found.keys() == {"n1", "n2"}
     assert "another drive's place: it is 127.0.0.1:" in found["n1"] and "mount each drive" in found["n1"]
     assert "another drive's place" in (cluster.directory.log / "object-server-n1.log").read_text()
-    assert sum("another drive's place" in str(each) for each in of_disks(read_servers(cluster.directory))) == 2
+    assert sum("another drive's place" in str(each) for each in check_drives(read_servers(cluster.directory))) == 2
     unmounted = cluster.ask("GET", "/recon/unmounted", address=address_of(cluster, "n1")).body
     assert json.loads(unmounted) == [{"device": "d1", "mounted": False}]
 
@@ -120,7 +120,7 @@ def test_folders_beside_the_drives_are_left_alone(tmp_path, foreign_drive):
         usage = machine.ask("GET", "/recon/diskusage", address=address_of(machine, "n1")).body
         assert [row["device"] for row in json.loads(usage)] == ["d1"]
         machine.configure("DEFAULT", "mount_check", "yes", kind="object")
-        findings = list(of_disks(read_servers(machine.directory)))
+        findings = list(check_drives(read_servers(machine.directory)))
         assert len(findings) == 1 and "d1: nothing is mounted" in str(findings[0])
 
 
@@ -153,7 +153,7 @@ def test_a_removed_node_is_neither_reported_nor_started_until_it_gets_a_drive(tm
         cluster.start("--no-daemons")
         assert running_nodes(cluster) == {"n1", "n2"}
         assert "n3" not in objstore("status", root)[1]
-        assert list(of_disks(read_servers(cluster.directory))) == []
+        assert list(check_drives(read_servers(cluster.directory))) == []
 
         code, _, error = objstore("drive", "add", root, "n3", "d1", "--zone", 3, "--yes")
         assert code == 0, error

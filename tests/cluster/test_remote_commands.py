@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from tests.support.cluster import Cluster, objstore, until
 
 BOSS = "cluster:admin"
@@ -152,9 +152,9 @@ def test_rings_are_the_same_as_by_the_directory(cluster, run):
 
 def test_steps_wait_and_a_node_is_held_down_and_started(cluster, run):
     assert run("ring", "pause", "DIR")[0] == 0
-    assert Holder(cluster.directory.etc).following().is_paused
+    assert RingCoordinator(cluster.directory.etc).following().is_paused
     assert run("ring", "resume", "DIR")[0] == 0
-    assert not Holder(cluster.directory.etc).following().is_paused
+    assert not RingCoordinator(cluster.directory.etc).following().is_paused
     assert run("node", "stop", "DIR", "n1")[:2] == (0, "n1: stopped\n")
     until(lambda: run("node", "start", "DIR", "n1")[:2] == (0, "n1: starting\n"), "its processes have ended")
     cluster.wait_ready()

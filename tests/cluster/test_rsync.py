@@ -14,7 +14,7 @@ from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
 from objstore.core.timestamp import Timestamp
 from objstore.replication.objects.rsync import RsyncPush
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from tests.support.cluster import Cluster, is_alive, until
 from tests.support.objects import LARGE_METADATA, make_address, make_disk_engine, put
 from tests.support.rings import make_device
@@ -66,7 +66,7 @@ def test_a_push_brings_bodies_metadata_and_side_files(cluster, tmp_path):
     target = cluster.device_path("n1") / "objects" / "5"
     target.mkdir(parents=True)
     push = RsyncPush(url(cluster))
-    command = push.command(Node(make_device(0, device="d1"), index=0), 0, "5", [address.suffix])
+    command = push.command(ReplicaLocation(make_device(0, device="d1"), index=0), 0, "5", [address.suffix])
     pushed = push.run(command, str(tmp_path / "sda" / "objects" / "5"))
     assert pushed.failure == "" and pushed.file_count >= 1
     arrived = make_disk_engine(tmp_path / "other")

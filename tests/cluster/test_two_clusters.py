@@ -11,7 +11,7 @@ from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
 from objstore.config.cluster import load_cluster
 from objstore.replication.objects.rsync import RsyncPush
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.identity import TARGET, cluster_id
 from tests.promises import releases
 from tests.support.cluster import Cluster, objstore, until
@@ -120,7 +120,7 @@ def test_rsync_takes_files_only_from_its_cluster_and_for_its_drives(pair, rsync_
 
     def arrives(cluster, drive):
         push = RsyncPush(module, cluster=cluster)
-        pushed = push.run(push.command(Node(make_device(device=drive)), 0, "999", ["aaa"]), str(tmp_path))
+        pushed = push.run(push.command(ReplicaLocation(make_device(device=drive)), 0, "999", ["aaa"]), str(tmp_path))
         assert pushed.file_count or "objstore refuses" in pushed.failure, pushed
         return bool(pushed.file_count)
 

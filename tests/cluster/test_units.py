@@ -21,7 +21,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from objstore.cluster.local.servers import PROXY_NODE, glance_at
+from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.setup import console_file
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.daemon import recon
@@ -171,7 +171,7 @@ class Node:
         self._try([CONSOLE], self._open_page)
 
     def _open_page(self) -> None:
-        _, port = glance_at(self._machine.directory.console_conf, "console", PROXY_NODE).address
+        _, port = scan_server(self._machine.directory.console_conf, "console", PROXY_NODE).address
         with urlopen(f"http://127.0.0.1:{port}/", timeout=20) as page:
             assert b"objstore" in page.read()
 

@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 
 from objstore.cluster.rebalance.changes import AddDrives, DrainNode, NewDrive
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import read as read_members
 from objstore.cluster.state.members import write as write_members
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.state.ring_manifest import RingSet, digest_of
 from objstore.cluster.trust import join_token as tokens
-from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, KeyRing
+from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, ClusterKeyStore
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
-from objstore.consistency.sync_state import Ballot, Votes
+from objstore.consistency.sync_state import SyncState, SyncStateStore
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.pending import records
@@ -324,11 +324,11 @@ def is_each_whole(found, old, new, is_done):
 
 def votes_at(place):
     """Nothing is remembered elsewhere: what a power cut leaves is looked at in a copy."""
-    return Votes(place, place / "nowhere", "objects", SimClock())
+    return SyncStateStore(place, place / "nowhere", "objects", SimClock())
 
 
 def voted(*partitions):
-    return lambda place, fs=None: votes_at(place).write(fs or Fs(), "sda", Ballot(frozenset(partitions), 8))
+    return lambda place, fs=None: votes_at(place).write(fs or Fs(), "sda", SyncState(frozenset(partitions), 8))
 
 
 RINGS = {
@@ -363,7 +363,7 @@ TOKEN = tokens.Token("00000001", "22" * 16, "33" * 32, "10.0.0.1:6199")
 
 
 def holder_at(place, fs=None):
-    return Holder(place, fs, SimClock())
+    return RingCoordinator(place, fs, SimClock())
 
 
 def drained_once(place):
@@ -416,13 +416,13 @@ CLUSTER = {
     ),
     "pause": Operation(lambda place, fs: holder_at(place, fs).pause(True), held, drained_once),
     "member removed": Operation(
-        lambda place, fs: member_at(place, fs).change(lambda now: now.left_by(make_member(3).id)),
+        lambda place, fs: member_at(place, fs).change(lambda now: now.without_node(make_member(3).id)),
         lambda place: member_at(place).members,
         lambda place: write_members(place, make_members(3), Fs()),
     ),
     "key announced": Operation(
-        lambda place, fs: KeyRing(place, fs).adopt(ClusterKey(bytes(32)).announcing(b"1" * 32, 1)),
-        lambda place: KeyRing(place, Fs()).current,
+        lambda place, fs: ClusterKeyStore(place, fs).adopt(ClusterKey(bytes(32)).announcing(b"1" * 32, 1)),
+        lambda place: ClusterKeyStore(place, Fs()).current,
         keys_with_old,
     ),
     "token used": Operation(

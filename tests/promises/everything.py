@@ -11,7 +11,7 @@ from types import MappingProxyType
 from typing import Any
 
 from objstore.core.timestamp import Timestamp
-from objstore.wire.shard_range import State
+from objstore.wire.shard_range import ShardState
 from tests.support.cluster import PATIENCE_S, Cluster, until
 from tests.support.healing import OneDirectory
 from tests.support.lying_there import Database, Disks, Place
@@ -154,7 +154,13 @@ def _shard_ranges(disks: Disks) -> None:
     times = {"timestamp": at, "meta_timestamp": at, "state_timestamp": at}
     bounds = (("", "m"), ("m", ""))
     ranges = [
-        {"name": f".shards_AUTH_admin/large-{number}", "lower": lower, "upper": upper, "state": State.FOUND, **times}
+        {
+            "name": f".shards_AUTH_admin/large-{number}",
+            "lower": lower,
+            "upper": upper,
+            "state": ShardState.FOUND,
+            **times,
+        }
         for number, (lower, upper) in enumerate(bounds)
     ]
     container = database(disks, "large")

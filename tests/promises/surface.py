@@ -28,10 +28,10 @@ import objstore
 from objstore.cli.main import COMMANDS
 from objstore.config import cluster, dispersion, drive_audit
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
-from objstore.config.server import LEFT_ALONE, ServerSettings
+from objstore.config.server import IGNORED_SWIFT_KEYS, ServerSettings
 from objstore.config.settings import Settings
 from objstore.middleware.monitoring import healthcheck
-from objstore.middleware.monitoring.recon import ReconSettings, Reports
+from objstore.middleware.monitoring.recon import ReconReports, ReconSettings
 from objstore.middleware.web import crossdomain
 from objstore.object.passes import watchers
 from objstore.object.passes.dark_data import DarkDataSettings
@@ -175,7 +175,7 @@ def _count(least: int, most: float) -> Offer:
 
 
 def _settings() -> Iterator[tuple[str, Offer]]:
-    yield from ((f"setting [DEFAULT] {key}", Offer()) for key in LEFT_ALONE)
+    yield from ((f"setting [DEFAULT] {key}", Offer()) for key in IGNORED_SWIFT_KEYS)
     sections = dict(_SECTIONS)
     factories = installed()
     for group, head in ((APP_GROUP, "app:"), (FILTER_GROUP, "filter:"), (DAEMON_GROUP, "")):
@@ -213,7 +213,7 @@ def _routes() -> Iterator[tuple[str, Offer]]:
     for method in routing.METHODS.split(", "):
         yield f"route proxy {method} /v1/…", Offer()
     yield from ((f"route proxy GET {path}", Offer()) for path in (discovery.PATH, healthcheck._PATH, crossdomain.PATH))
-    for report in Reports(ReconSettings(), Path("/"), SystemClock()).by_path:
+    for report in ReconReports(ReconSettings(), Path("/"), SystemClock()).by_path:
         yield f"route storage server GET /recon/{report}", Offer()
     with tempfile.TemporaryDirectory() as swift_dir:
         Path(swift_dir, cluster.FILE_NAME).write_text("[swift-hash]\nswift_hash_path_suffix = any\n")

@@ -16,8 +16,8 @@ from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
 from objstore.middleware.signed.form_parser import Form, FormError
 from objstore.middleware.signed.formpost import Formpost, FormpostSettings
 from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
-from objstore.middleware.signed.tempurl_signature import Link, parse_expiry
-from objstore.middleware.web.directory_page import Directory, Web, render
+from objstore.middleware.signed.tempurl_signature import TempUrlParameters, parse_expiry
+from objstore.middleware.web.directory_page import DirectoryPage, SiteConfig, render
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send
@@ -61,7 +61,7 @@ def test_signatures(text):
 )
 @bounds.each_within_a_second
 def test_links(query):
-    link = Link.parse(query)
+    link = TempUrlParameters.parse(query)
     if link is not None:
         assert link.expires == parse_expiry(query["temp_url_expires"])
         link.admits("127.0.0.1"), link.messages("GET", "/v1/a/c/o", _PATH)
@@ -176,7 +176,7 @@ def test_lists_of_names_to_delete(data, accept):
 )
 @bounds.each_within_a_second
 def test_pages_hold_nothing_but_their_own_markup(rows, title, css):
-    page = render(Web(css=css, label=title), Directory(title, "", title), rows)
+    page = render(SiteConfig(css=css, label=title), DirectoryPage(title, "", title), rows)
     for forbidden in ("<script", "<img", "javascript:"):
         assert forbidden not in page
     assert page.count("<tr ") <= len(rows) + 1 and page.count("<a ") <= len(rows)

@@ -13,10 +13,10 @@ from objstore.http.wsgi.environ import INFO
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
 from objstore.middleware.limits.name_check import NameCheck, NameCheckSettings
 from objstore.middleware.limits.read_only import ReadOnly, ReadOnlySettings
-from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.copy import CopyFilter
 from objstore.middleware.web.cname_lookup import CnameLookup, CnameLookupSettings
 from objstore.middleware.web.domain_remap import DomainRemap, DomainRemapSettings
-from objstore.runtime.net.dns_query import Alias, CannotAsk
+from objstore.runtime.net.dns_query import Alias, DnsQueryFailed
 from tests.support import bounds
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send
@@ -64,7 +64,7 @@ def test_hosts_that_are_accounts(host, path):
 def test_hosts_that_are_aliases(host, alias):
     def lookup(name):
         if alias is None:
-            raise CannotAsk("nobody answers")
+            raise DnsQueryFailed("nobody answers")
         return Alias(alias, 60)
 
     app = made(CnameLookup, CnameLookupSettings, RecordingApp(), lookup, lookup_depth="3")
@@ -91,7 +91,9 @@ def test_sources_and_destinations_of_copies(name, account):
         ("COPY", {"Destination": name, "Destination-Account": account}),
         ("PUT", {"X-Copy-From": name, "X-Copy-From-Account": account, "Content-Length": "0"}),
     ):
-        reply = send(CatchErrors(Copy(inner, Limits()), CatchErrorsSettings()), method, "/v1/a/c/o", headers=headers)
+        reply = send(
+            CatchErrors(CopyFilter(inner, Limits()), CatchErrorsSettings()), method, "/v1/a/c/o", headers=headers
+        )
         assert reply.status < 500
 
 

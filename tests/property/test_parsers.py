@@ -25,7 +25,7 @@ from objstore.core.signatures import Signature
 from objstore.core.sync_realms import Realms, SyncAuth
 from objstore.middleware.auth.tempauth.tokens import TokenKeys
 from objstore.middleware.objects.slo import client_manifest
-from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest
+from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.proxy.handlers.expiry import delete_at
 from tests.support import bounds
 
@@ -160,7 +160,7 @@ def test_manifests_of_clients(body):
 def test_manifests_that_are_stored(body):
     with bounds.a_second():
         try:
-            Manifest.load(body if isinstance(body, bytes) else body.encode())
+            SloManifest.load(body if isinstance(body, bytes) else body.encode())
         except BrokenManifest:
             return
 

@@ -17,9 +17,9 @@ from objstore.cluster.rebalance.changes import (
     RemoveNode,
     ReplaceDrive,
 )
-from objstore.cluster.rebalance.device_changes import ChangeRefused, concerned
+from objstore.cluster.rebalance.device_changes import ChangeRefused, affected_devices
 from objstore.cluster.rebalance.placement import place
-from objstore.cluster.rebalance.plan import Usage
+from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.ring.builder.file import state_of
 from tests.support.ring_holder import NOW_S, make_builder, node
 
@@ -48,7 +48,7 @@ def is_alive(change):
 def check_step(before, after, change):
     """One replica of a partition moves, lost ones apart; a drive that was not said to be lost keeps what it had until
     somebody else has it."""
-    going = {device.id for device in concerned("object", before, change)}
+    going = {device.id for device in affected_devices("object", before, change)}
     places = {device.id: (device.ip, device.device) for device in after.live_devices()}
     for partition in range(before.partition_count):
         pairs = [(old[partition], new[partition]) for old, new in zip(before.rows, after.rows, strict=True)]
@@ -71,11 +71,11 @@ def test_no_plan_moves_two_replicas_or_brings_them_together(shape, history):
     builder, now_s = make_builder(nodes=node_count, drives=drives, replicas=replicas, part_power=4), NOW_S
     for change, hours in history:
         now_s += hours * HOUR_S
-        if not isinstance(change, AddDrives | Continue) and not concerned("object", builder, change):
+        if not isinstance(change, AddDrives | Continue) and not affected_devices("object", builder, change):
             continue
         before = state_of(builder)
         try:
-            placed = place("object", builder, change, now_s, Usage())
+            placed = place("object", builder, change, now_s, DriveUsage())
         except ChangeRefused:
             assert state_of(builder) == before
             continue
@@ -91,16 +91,16 @@ def test_no_plan_moves_two_replicas_or_brings_them_together(shape, history):
 def test_changes_followed_to_their_end_leave_replicas_on_as_many_nodes_as_there_are(history):
     builder, now_s = make_builder(nodes=4, drives=2, part_power=4), NOW_S
     for change, _ in history:
-        if not isinstance(change, AddDrives | Continue) and not concerned("object", builder, change):
+        if not isinstance(change, AddDrives | Continue) and not affected_devices("object", builder, change):
             continue
         try:
-            placed = place("object", builder, change, now_s, Usage())
+            placed = place("object", builder, change, now_s, DriveUsage())
         except ChangeRefused:
             continue
         builder = placed.builder
         while len(placed.moves.steps) > 1:
             now_s += placed.moves.steps[1].wait_s
-            placed = place("object", builder, Continue(), now_s, Usage())
+            placed = place("object", builder, Continue(), now_s, DriveUsage())
             builder = placed.builder
     hosts = {device.machine for device in builder.live_devices() if device.weight > 0}
     for partition in range(builder.partition_count):

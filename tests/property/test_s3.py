@@ -10,7 +10,7 @@ from hypothesis import example, given, seed, settings
 from hypothesis import strategies as st
 
 from objstore.core.errors import BadRequest
-from objstore.s3.auth.payload import Chunks, Payload
+from objstore.s3.auth.payload import AwsChunkedReader, Payload
 from objstore.s3.auth.signature_v4 import canonical_query
 from objstore.s3.protocol.documents import document, parsed
 from objstore.s3.protocol.errors import S3Error
@@ -97,7 +97,7 @@ framing = st.lists(
 @bounds.each_within_a_second
 def test_a_body_in_chunks(framed, size):
     source = io.BytesIO(framed)
-    body = Payload(source, size=size, trailing="crc32", chunks=Chunks(source, None))
+    body = Payload(source, size=size, trailing="crc32", chunks=AwsChunkedReader(source, None))
     try:
         data = body.read()
         body.finish()
@@ -113,7 +113,7 @@ def test_a_body_in_chunks(framed, size):
 def test_a_body_comes_out_of_its_chunks_however_it_is_read(pieces, sizes):
     whole = b"".join(pieces)
     source = io.BytesIO(unsigned_chunks(pieces, {}))
-    body, found = Payload(source, size=len(whole), chunks=Chunks(source, None)), b""
+    body, found = Payload(source, size=len(whole), chunks=AwsChunkedReader(source, None)), b""
     while len(found) < len(whole):
         found += body.read_some(sizes[len(found) % len(sizes)])
     body.finish()

@@ -31,8 +31,8 @@ from objstore.http.transport.body_reader import BodyReader
 from objstore.middleware.bulk.archive import ArchiveError, members
 from objstore.middleware.objects.slo import client_manifest
 from objstore.middleware.signed.form_parser import Form, FormError
-from objstore.runtime.concurrency.bounded_map import several
-from objstore.s3.auth.payload import Chunks, Payload
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.s3.auth.payload import AwsChunkedReader, Payload
 from objstore.s3.protocol import control_characters, cors_rules
 from objstore.s3.protocol.documents import BODY_BYTES_MAX, parsed
 from objstore.s3.protocol.errors import S3Error
@@ -45,7 +45,7 @@ REFUSALS = (S3Error, DomainError, ArchiveError, FormError)
 
 
 class FastClient:
-    """A BodyStream whose bytes are always there, so that its reader never has to wait."""
+    """A RequestStream whose bytes are always there, so that its reader never has to wait."""
 
     def __init__(self, data):
         self._data = io.BytesIO(data)
@@ -73,7 +73,7 @@ def compute(_=None):
 
 
 def xml(body):
-    return parsed(control_characters.stand_in(body), "Delete")
+    return parsed(control_characters.substitute(body), "Delete")
 
 
 def manifest(body):
@@ -86,7 +86,7 @@ def http_chunks(body):
 
 def aws_chunks(body):
     source = request_body(body)
-    return Payload(source, chunks=Chunks(source, None)).read(BODY_BYTES_MAX)
+    return Payload(source, chunks=AwsChunkedReader(source, None)).read(BODY_BYTES_MAX)
 
 
 def form(body):
@@ -221,7 +221,7 @@ def test_a_body_that_arrives_byte_by_byte_takes_no_more_memory_than_its_content(
 def test_the_largest_legitimate_bodies_are_accepted():
     key = "".join(f"&#{1 + number % 8};" for number in range(1024))
     delete = xml(f"<Delete>{f'<Object><Key>{key}</Key></Object>' * 100}</Delete>".encode())
-    assert {control_characters.meant(each.findtext("Key")) for each in delete} == {"\1\2\3\4\5\6\7\10" * 128}
+    assert {control_characters.restore(each.findtext("Key")) for each in delete} == {"\1\2\3\4\5\6\7\10" * 128}
     segment = {"path": "c/" + '[{,"\\' * 200, "etag": "e", "size_bytes": 1, "range": "0-0"}
     assert len(manifest(json.dumps([segment] * 1000 + [{"data": "YQ=="}] * 9000).encode())) == 10_000
     with pytest.raises(client_manifest.TooManySegments, match="inline data included"):
@@ -232,7 +232,7 @@ def test_the_largest_legitimate_bodies_are_accepted():
 
 def test_jobs_that_never_wait_yield():
     with bounds.no_stall(0.1):
-        several(4, compute, range(100))
+        bounded_map(4, compute, range(100))
 
 
 # Matchers

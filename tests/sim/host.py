@@ -329,7 +329,7 @@ def _install_threads() -> None:
     from objstore.runtime import green
 
     def start(pool: Any, function: Callable[..., Any], *args: Any) -> Any:
-        job = green.Job(pool, function, args)
+        job = green.ThreadJob(pool, function, args)
         pool.busy += 1
 
         def work() -> None:
@@ -344,7 +344,7 @@ def _install_threads() -> None:
 
     def start_holding(pool: Any, function: Callable[[], Any], hold_s: float) -> Any:
         """Short work runs in the caller's green thread; the simulated disk has it wait for syncs."""
-        job = green.Job(pool, function, ())
+        job = green.ThreadJob(pool, function, ())
         job.run()
         if job.error is not None and not isinstance(job.error, Exception):
             raise job.error
@@ -357,7 +357,7 @@ def _install_threads() -> None:
     from objstore.runtime.disk import drive_health
 
     # Circuit breakers belong to a process, and here all processes would share them.
-    drive_health.Drives.find = lambda drives, path: None
+    drive_health.DriveBreakers.find = lambda drives, path: None
 
 
 def _install_sweeps() -> None:
@@ -404,7 +404,7 @@ def _install_looks() -> None:
     them instead, and when it first saw that."""
     from objstore.container.passes.update import change_tracker
 
-    plain = change_tracker.look
+    plain = change_tracker.file_signature
     first_seen_ns: dict[tuple[str, Any], int] = {}
 
     def look(location: Any) -> Any:
@@ -414,18 +414,18 @@ def _install_looks() -> None:
         paths = [*location.files(), location.pending_path]
         files = tuple((path, 0, zlib.crc32(Path(path).read_bytes())) for path in paths if os.path.exists(path))
         newest_ns = first_seen_ns.setdefault((location.directory, files), int(_wall_s() * 1e9))
-        return change_tracker.Look(files, newest_ns)
+        return change_tracker.FileSignature(files, newest_ns)
 
-    change_tracker.look = look
+    change_tracker.file_signature = look
 
 
 def _install_stamps() -> None:
     """For the same reason a stamp is made of what is below a directory. The real disk's count of files says nothing."""
-    from objstore.core.change_tokens import STAMP_BYTES
+    from objstore.core.change_tokens import TOKEN_BYTES
     from objstore.runtime.disk import change_tokens
 
     def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
-        digest = hashlib.blake2b(digest_size=STAMP_BYTES)
+        digest = hashlib.blake2b(digest_size=TOKEN_BYTES)
         for folder, folders, names in os.walk(directory):
             folders.sort()
             digest.update(f"{folder.removeprefix(directory)}/{sorted(names)}".encode())
@@ -434,7 +434,7 @@ def _install_stamps() -> None:
                     digest.update(Path(f"{folder}/{name}").read_bytes())
         return digest.digest()
 
-    change_tokens.stamp_of = stamp_of
+    change_tokens.change_token_of = stamp_of
     from objstore.replication import scrub
 
     scrub.file_count = lambda path: 0

@@ -21,7 +21,7 @@ from collections.abc import Iterator, Sequence
 import eventlet
 
 from objstore.cluster.health.convergence import clean_jobs
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.sync_state import mark_stale
 from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.reload import CHECK_INTERVAL_S
 from tests.sim.conversation import STAYS, Request
@@ -115,7 +115,7 @@ class Change:
         HOST.trace(f"{node.name}/{disk} is added")
         (node.root / disk).mkdir()
         SimFs.shadow.all_synced(str(node.root / disk))
-        withhold(SimFs(), node.root / disk)
+        mark_stale(SimFs(), node.root / disk)
         node.disks.append(disk)
         for kind, builder in self._world.builders.items():
             builder.add_device(NewDevice(int(node.name[1:]) + 1, node.ip, PORTS[kind], disk, 200.0))

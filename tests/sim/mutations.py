@@ -11,7 +11,7 @@ from typing import Any
 
 from objstore.account.passes.reap import AccountReaper
 from objstore.consistency import in_sync_replicas, write_quorum
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.container.account_update import AccountUpdates
 from objstore.container.passes.reconcile.daemon import ContainerReconciler
@@ -22,19 +22,19 @@ from objstore.http.wsgi.response import Response
 from objstore.object import response_body
 from objstore.object.handlers.put import PutHandler
 from objstore.object.passes.replicate import daemon
-from objstore.object.passes.replicate.transfer import Deliverer, Delivery
+from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.proxy.consistency import database_timestamps
-from objstore.proxy.handlers.object_change import Changes
+from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
 from objstore.replication.databases import replicator
 from objstore.ring import moves
 from objstore.storage.files import cleanup, resolve
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.promises import Admission
-from objstore.wire.consistency.times import Digest
+from objstore.storage.files.promises import WriteAdmission
+from objstore.wire.consistency.times import DatabaseDigest
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -131,13 +131,13 @@ def _never_told_again() -> None:
 def _rsync_is_believed() -> None:
     """A handoff takes what rsync sent without complaint for stored."""
 
-    def believes(self: Deliverer, node: Any, device: str, subject: Any, batch: Any) -> Delivery:
+    def believes(self: ObjectTransfers, node: Any, device: str, subject: Any, batch: Any) -> TransferResult:
         counts: Counter[str] = Counter()
         suffixes = sorted({replica.hash_hex[-3:] for replica in batch})
         failure = self._push(node, device, subject, suffixes, counts)
-        return Delivery(counts, frozenset(() if failure else (replica.hash_hex for replica in batch)), failure)
+        return TransferResult(counts, frozenset(() if failure else (replica.hash_hex for replica in batch)), failure)
 
-    Deliverer.confirm = believes
+    ObjectTransfers.confirm = believes
 
 
 def _deleted_before_it_was_moved() -> None:
@@ -148,12 +148,12 @@ def _deleted_before_it_was_moved() -> None:
 def _one_answer() -> None:
     """A read believes the first primary that answers."""
 
-    class Hasty(object_quorum.Agreement):
+    class Hasty(object_quorum.ReadQuorum):
         def __init__(self, count: int) -> None:
             super().__init__(count)
             self.majority = 1
 
-    object_quorum.Agreement = Hasty
+    object_quorum.ReadQuorum = Hasty
 
 
 def _clocks_trusted() -> None:
@@ -179,18 +179,18 @@ def _handoffs_vote() -> None:
 
 def _digests_ignored() -> None:
     """A listing is that of whoever is asked."""
-    Digest.has_all_of = lambda *_: True
+    DatabaseDigest.has_all_of = lambda *_: True
 
 
 def _promises_forgotten() -> None:
     """A server promises whatever it is asked, and stores what comes."""
     DiskEngine.promise = lambda *_: None
-    Admission.check = lambda *_: None
+    WriteAdmission.check = lambda *_: None
 
 
 def _a_vote_for_an_emptied_disk() -> None:
     """Whoever answers has a vote, whatever became of its disk."""
-    Votes.has = lambda *_: True
+    SyncStateStore.has = lambda *_: True
 
 
 def _a_quorum_less() -> None:
@@ -205,7 +205,7 @@ def _old_rings_trusted() -> None:
 
 def _nothing_withdrawn() -> None:
     """A write that has met something later is dated again, wherever it has got to."""
-    Changes.is_withdrawn = lambda *_: True
+    ObjectChanges.is_withdrawn = lambda *_: True
 
 
 def _old_replicas_leave_at_once() -> None:

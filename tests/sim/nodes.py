@@ -16,10 +16,10 @@ from objstore.config.cluster import load_cluster
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.container.app import app_factory as container_factory
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.daemon.runner import Runner, Schedule
 from objstore.object.app import app_factory as object_factory
-from objstore.object.passes.replicate.transfer import Small
+from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.proxy.app import app_factory as proxy_factory
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
@@ -76,7 +76,7 @@ class Node:
         self.error_rate = 0.0
         self.is_full = False
         self.boots = 1
-        self.travels_in_band = Small()
+        self.travels_in_band = SmallTransferLimits()
         self.daemon_settings = dict(_DAEMON_SETTINGS)
         self.processes: dict[str, Process] = {}
         self._network = network
@@ -249,7 +249,7 @@ class Node:
         clock = SystemClock()
         factory: Any = _PASSES[name]
         made = factory(
-            Surroundings(
+            DaemonContext(
                 name,
                 settings,
                 load_cluster(self.swift_dir),

@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING
 import eventlet
 
 from objstore.object.passes.replicate import factory
-from objstore.object.passes.replicate.transfer import Small
+from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.replication.databases import factory as db_factory
-from objstore.replication.databases.rsync import Rsync
-from objstore.replication.objects.rsync import TEMPORARY_PATTERN, Pushed, RsyncPush
+from objstore.replication.databases.rsync import DatabaseRsync
+from objstore.replication.objects.rsync import TEMPORARY_PATTERN, RsyncPush, RsyncResult
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST, Ended, Process, current_process
 from tests.support.durability import Content
@@ -57,17 +57,17 @@ def install(world: World) -> None:
         for name, settings in SETTINGS.items():
             node.daemon_settings[name] = {**node.daemon_settings.get(name, {}), **settings}
         # Nothing goes in-band for being small.
-        node.travels_in_band = Small(0, 0)
+        node.travels_in_band = SmallTransferLimits(0, 0)
     factory.is_installed = db_factory.is_installed = lambda: True
     RsyncPush.run = lambda self, command, path, _: transfers.objects(command, path)  # type: ignore[method-assign]
-    Rsync.push = lambda self, command, _: transfers.database(command)  # type: ignore[method-assign]
+    DatabaseRsync.push = lambda self, command, _: transfers.database(command)  # type: ignore[method-assign]
 
 
 class _Transfers:
     def __init__(self, world: World) -> None:
         self._world = world
 
-    def objects(self, command: list[str], path: str) -> Pushed:
+    def objects(self, command: list[str], path: str) -> RsyncResult:
         *suffixes, target = command[command.index("--") + 1 :]
         sent: list[str] = []
 
@@ -80,8 +80,8 @@ class _Transfers:
         problem = self._run(target, work)
         HOST.trace(f"rsync {path} {' '.join(suffixes)} to {target}: {len(sent)} files {problem or ''}")
         if problem is None:
-            return Pushed(len(sent))
-        return Pushed(len(sent), f"rsync ended with {problem.code}: {problem}", problem.code == 10)
+            return RsyncResult(len(sent))
+        return RsyncResult(len(sent), f"rsync ended with {problem.code}: {problem}", problem.code == 10)
 
     def database(self, command: list[str]) -> str:
         source, target = command[command.index("--") + 1 :]

@@ -144,7 +144,7 @@ class Journal:
         with self._lock:
             self.answers[what] += 1
 
-    def complain(self, text: str) -> None:
+    def report_problem(self, text: str) -> None:
         with self._lock:
             self.wrong.append(text)
 
@@ -255,7 +255,7 @@ class Client:
         etag = answer.header("etag").strip('"') if answer.status == 200 else ABSENT
         md5 = hashlib.md5(answer.body).hexdigest()
         if answer.status == 200 and md5 != self._journal.md5_of(etag):
-            self._journal.complain(f"GET {key}: ETag {etag}, bytes {md5} ({len(answer.body)})")
+            self._journal.report_problem(f"GET {key}: ETag {etag}, bytes {md5} ({len(answer.body)})")
         self._journal.read(key, Read(etag, start_s, end_s))
 
     def _head(self, key: Key) -> None:
@@ -277,7 +277,7 @@ class Client:
             # Nothing can be held against a range of a big file that has decayed (doc/formats/objects.md).
             is_checked = sum(size for _, size in pieces) <= SMALL_BYTES
             if is_checked and answer.body != body_of(pieces)[first : last + 1]:
-                self._journal.complain(f"GET {key} bytes={first}-{last}: not those bytes of {etag} {pieces}")
+                self._journal.report_problem(f"GET {key} bytes={first}-{last}: not those bytes of {etag} {pieces}")
         self._journal.answered("GET 206")
 
     def _listing(self, key: Key) -> None:
@@ -288,7 +288,7 @@ class Client:
         rows = json.loads(answer.body)
         names = [row["name"] for row in rows]
         if names != sorted(set(names)):
-            self._journal.complain(f"listing of {container} is out of order: {names}")
+            self._journal.report_problem(f"listing of {container} is out of order: {names}")
         for row in rows:
             etag = row.get("slo_etag", row["hash"]).strip('"')
             self._journal.read((container, row["name"]), Read(etag, start_s, end_s))

@@ -22,21 +22,21 @@ from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import change_here, put_keys_here
 from objstore.cluster.agent import join, service
 from objstore.cluster.agent.app import AgentApp
-from objstore.cluster.agent.client import HolderClient, connect
+from objstore.cluster.agent.client import CoordinatorClient, connect
 from objstore.cluster.agent.join import JoinPlan
-from objstore.cluster.agent.rpc import Calls, peer_of
+from objstore.cluster.agent.rpc import AgentRpc, peer_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup import drives, first_node
 from objstore.cluster.setup.first_node import FirstNode
 from objstore.cluster.setup.init import InitPlan
 from objstore.cluster.trust import join_token
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
-from objstore.cluster.trust.channel import Peer
-from objstore.cluster.trust.cluster_key import KeyRing
+from objstore.cluster.trust.channel import AgentPeer
+from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.http.server.listener import Server
 from objstore.http.transport.tls import server_context
 from objstore.runtime import green
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import listen
 from tests.support.http import PATIENCE_S, LogLines
@@ -65,24 +65,24 @@ class Node:
         return service.own_membership(self.etc, Fs())[0].node_id
 
     @property
-    def peer(self) -> Peer:
+    def peer(self) -> AgentPeer:
         me = service.own_membership(self.etc, Fs())[0].me
         assert me is not None
         return peer_of(me)
 
     @property
-    def calls(self) -> Calls:
+    def calls(self) -> AgentRpc:
         """To ask others as this node does."""
-        return Calls(KeyRing(self.etc, Fs()).signing, self.id, round_s=PATIENCE_S)
+        return AgentRpc(ClusterKeyStore(self.etc, Fs()).signing, self.id, round_s=PATIENCE_S)
 
-    def client(self) -> HolderClient:
+    def client(self) -> CoordinatorClient:
         return connect(self.directory)
 
     def start(self, fs: Fs | None = None) -> Node:
         """fs: the agent's, of a test that breaks it."""
-        self.agent = service.opened(
+        self.agent = service.open_agent(
             self.directory,
-            within,
+            call_with_timeout,
             fs=fs,
             round_s=PATIENCE_S,
             users=partial(change_here, self.directory),
@@ -154,7 +154,7 @@ class Agents:
     def first(self, *, weight: int | None = None, ip: str = "127.0.0.1", **plan: Any) -> Node:
         """The first node, which holds the builders; its agent runs."""
         directory = ClusterDirectory(self.root / "c1")
-        found = drives.found([self.root / "m1" / "d1"], Fs())
+        found = drives.prepare_drives([self.root / "m1" / "d1"], Fs())
         first = FirstNode("z1", found, ip, self.port, weight=weight)
         fields = {"part_power": 4, "port": self.port + _PROXY, "base_port": self.port + _NODE, "ip": ip} | plan
         _, self.token = first_node.initialise(directory, InitPlan(**fields), first, Fs())
@@ -165,7 +165,7 @@ class Agents:
             "host": "127.0.0.1",
             "port": self.port,
             "zone": zone,
-            "drives": drives.found([self.root / f"m{number}" / "d1"], Fs()),
+            "drives": drives.prepare_drives([self.root / f"m{number}" / "d1"], Fs()),
             "ip": f"127.0.0.{number}",
             "agent_port": self.port,
             "base_port": self.port + _NODE,

@@ -14,7 +14,7 @@ from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from objstore.middleware.limits.container_quotas import ContainerQuotas
 from objstore.middleware.listing_formats import ListingFormats
-from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.copy import CopyFilter
 from objstore.middleware.objects.dlo import Dlo, DloSettings
 from objstore.middleware.objects.slo.filter import Slo
 from objstore.middleware.objects.slo.settings import SloSettings
@@ -57,7 +57,7 @@ class Site(ProxyClient):
 
     def __init__(self, proxy, **settings):
         app = VersionedWrites(Symlink(proxy.app, SymlinkSettings()), VersionedWritesSettings(), Limits())
-        app = Copy(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
+        app = CopyFilter(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
         auth = Tempauth(
             Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **USERS), default_key=lambda: bytes(32)
         )

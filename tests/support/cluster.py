@@ -281,7 +281,7 @@ class Cluster:
     def reload(self) -> None:
         """Have all processes replaced by ones with the present configuration, and wait for it."""
         old = set(self.pids())
-        reply = control.ask(self.directory.run, {"do": "reload"})
+        reply = control.send_command(self.directory.run, {"do": "reload"})
         assert reply["ok"], reply
         until(lambda: not old & set(self.pids()) and not any(map(is_alive, old)), "the old processes are gone")
 
@@ -290,7 +290,7 @@ class Cluster:
     def status(self) -> dict[str, Any] | None:
         """What `objstore status --json` prints; None when nothing runs."""
         try:
-            return control.ask(self.directory.run, {"do": "status"})
+            return control.send_command(self.directory.run, {"do": "status"})
         except (control.NotRunning, FileNotFoundError):
             return None
 
@@ -337,13 +337,15 @@ class Cluster:
 
     def kill_node(self, node: str) -> None:
         """All processes of a node die by SIGKILL, its ports refuse connections, and nothing starts it again."""
-        reply = control.ask(self.directory.run, {"do": "stop-node", "node": node, "kill": True})
+        reply = control.send_command(self.directory.run, {"do": "stop-node", "node": node, "kill": True})
         assert reply["ok"], reply
         until(lambda: not any(map(is_alive, reply["pids"])), f"{node} is dead")
 
     def start_node(self, node: str) -> None:
         """Start a node that was killed, and wait until it serves."""
-        until(lambda: control.ask(self.directory.run, {"do": "start-node", "node": node})["ok"], f"{node} starts")
+        until(
+            lambda: control.send_command(self.directory.run, {"do": "start-node", "node": node})["ok"], f"{node} starts"
+        )
         self.wait_ready()
 
     @contextmanager

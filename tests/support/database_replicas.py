@@ -10,9 +10,9 @@ from __future__ import annotations
 import logging
 from collections import Counter
 
-from objstore.account.passes.replicate import Accounts
+from objstore.account.passes.replicate import AccountReplicationHooks
 from objstore.config.cluster import load_cluster
-from objstore.container.passes.replicate import Containers
+from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.account import broker
@@ -23,9 +23,9 @@ from objstore.db.database import Databases
 from objstore.db.replication.outbound import local_state
 from objstore.http.client.api import ConnectionPool
 from objstore.peers.database_replication import DatabasePeers
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.replicator import DatabaseReplicator, Options
-from objstore.replication.databases.sender import Limits, Sender
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.replicator import DatabaseReplicationOptions, DatabaseReplicator
+from objstore.replication.databases.sender import DatabaseSender, RowLimits
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
@@ -91,14 +91,18 @@ class Replicas:
 
     def replicator(self, node, *, rsync=None, per_diff=1000, max_diffs=100, node_timeout_s=20, **options):
         peers = DatabasePeers(self.pool, conn_timeout_s=2, node_timeout_s=node_timeout_s)
-        files = Files(peers, rsync)
-        sender = Sender(peers, files, self.cluster.policies, self.clock, Limits(per_diff, max_diffs))
+        files = DatabaseFileSender(peers, rsync)
+        sender = DatabaseSender(peers, files, self.cluster.policies, self.clock, RowLimits(per_diff, max_diffs))
         rings = lambda: self.ring  # noqa: E731
-        kindred = Accounts() if self.kind == "account" else Containers(self.cluster.secrets, rings, self.clock)
+        kindred = (
+            AccountReplicationHooks()
+            if self.kind == "account"
+            else ContainerReplicationHooks(self.cluster.secrets, rings, self.clock)
+        )
         return DatabaseReplicator(
             f"{self.kind}-replicator", self.databases, Devices(self.nodes.device_root(node), False), rings,
             frozenset({"127.0.0.1"}), self.nodes.port(node, self.kind), sender, kindred, self.clock, LOGGER,
-            Options(**{"reclaim_age_s": 1e10, **options}),
+            DatabaseReplicationOptions(**{"reclaim_age_s": 1e10, **options}),
         )  # fmt: skip
 
     def replicate(self, position, name="c", **options):

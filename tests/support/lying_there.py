@@ -20,7 +20,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from objstore.storage.files.audit import Damaged, examine
+from objstore.storage.files.audit import AuditFailure, examine
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.resolve import resolve
 
@@ -203,7 +203,7 @@ def _in_effect(directory: str) -> tuple[str, ...]:
 def _judged(cluster: Cluster, directory: str, address: ObjectAddress) -> Body:
     try:
         found = examine(Fs(), cluster.secrets, directory, address)
-    except (Damaged, OSError) as error:
+    except (AuditFailure, OSError) as error:
         return Body("", "", 0, "", str(error) or "damaged")
     if isinstance(found, Absent):
         return Body("", "", 0, "", "gone meanwhile")

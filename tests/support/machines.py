@@ -14,7 +14,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from objstore.cluster.agent.client import HolderClient, connect
+from objstore.cluster.agent.client import CoordinatorClient, connect
 from objstore.cluster.state.node_state import differing
 from tests.support.cluster import Cluster, until
 from tests.support.ports import PortBlock
@@ -72,7 +72,7 @@ class Machine(Cluster):
         return self.directory.node_names()[0]
 
     @property
-    def client(self) -> HolderClient:
+    def client(self) -> CoordinatorClient:
         return connect(self.directory)
 
     @property

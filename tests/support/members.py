@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.members import ClusterMember, Members
 
 PORTS = {"object": 6200, "container": 6201, "account": 6202}
 
 
-def make_member(number: int = 1, **fields) -> Member:
+def make_member(number: int = 1, **fields) -> ClusterMember:
     """Node n<number> at 10.0.0.<number> in zone z<number>; fields: others than those."""
     defaults = dict(
         id=f"{number:016x}",
@@ -19,7 +19,7 @@ def make_member(number: int = 1, **fields) -> Member:
         fingerprint=f"{number:064x}",
         ports=PORTS,
     )
-    return Member(**(defaults | fields))
+    return ClusterMember(**(defaults | fields))
 
 
 def make_members(count: int = 3, *, term: int = 1, version: int = 1, holder: int = 1) -> Members:

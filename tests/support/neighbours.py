@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from objstore.cluster.local.servers import glance
+from objstore.cluster.local.servers import scan_servers
 from objstore.runtime.net.listen import is_free
 from tests.support.cluster import Cluster, objstore, until
 
 
 def address_of(cluster: Cluster, node: str, kind: str = "object") -> tuple[str, int]:
     (found,) = [
-        each.address for each in glance(cluster.directory) if (each.node, each.role) == (node, f"{kind}-server")
+        each.address for each in scan_servers(cluster.directory) if (each.node, each.role) == (node, f"{kind}-server")
     ]
     return found
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from objstore.core.limits import Limits
 from objstore.http.wsgi.response import page
-from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.copy import CopyFilter
 from objstore.middleware.objects.dlo import Dlo, DloSettings
 from objstore.middleware.objects.slo.filter import Slo
 from objstore.middleware.objects.slo.settings import SloSettings
@@ -35,7 +35,7 @@ class FilteredClient(ProxyClient):
         app = VersionedWrites(
             Symlink(inside(self._below(proxy.app)), SymlinkSettings()), VersionedWritesSettings(), Limits()
         )
-        app = Copy(Slo(Dlo(app, DloSettings(), page_rows), settings), Limits())
+        app = CopyFilter(Slo(Dlo(app, DloSettings(), page_rows), settings), Limits())
         super().__init__(proxy.app.at_the_edge(outside(app)))
 
     def _below(self, proxy):

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
-from objstore.daemon.pass_ import Counts, Job, PassReport, Scope
+from objstore.daemon.pass_ import Counts, PassJob, PassReport, PassScope
 from objstore.daemon.runner import Runner, Schedule
 from objstore.daemon.worker_share import WorkerShare
 from objstore.runtime import green
@@ -21,8 +21,8 @@ class ListedPass:
 
     def __init__(
         self,
-        jobs: Callable[[], Iterable[Job]] | Iterable[Job] = (),
-        run: Callable[[Job], Counts | None] = lambda job: None,
+        jobs: Callable[[], Iterable[PassJob]] | Iterable[PassJob] = (),
+        run: Callable[[PassJob], Counts | None] = lambda job: None,
         entries: Mapping[str, object] | None = None,
     ) -> None:
         self._jobs = jobs if callable(jobs) else lambda: jobs
@@ -31,17 +31,17 @@ class ListedPass:
         self._running = 0
         self.running_most = 0
         self.drawn_by: list[int] = []
-        self.scopes: list[Scope] = []
+        self.scopes: list[PassScope] = []
         self.ran: list[str] = []
         self.reports: list[PassReport] = []
 
-    def jobs(self, scope: Scope) -> Iterator[Job]:
+    def jobs(self, scope: PassScope) -> Iterator[PassJob]:
         self.scopes.append(scope)
         for job in self._jobs():
             self.drawn_by.append(threading.get_ident())
             yield job
 
-    def run(self, job: Job) -> Counts:
+    def run(self, job: PassJob) -> Counts:
         assert threading.get_ident() == threading.main_thread().ident
         self._running += 1
         self.running_most = max(self.running_most, self._running)

@@ -7,7 +7,7 @@ from typing import Any
 
 from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Outcome, StartResponse, WSGIApp
+from objstore.http.wsgi.environ import FINISH, NOTE, Environ, ExchangeOutcome, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import BytesInput, SubResponse, call
 
@@ -79,7 +79,7 @@ def send(app: WSGIApp, method: str = "GET", path: str = "/v1/AUTH_test", **optio
 
 def finish(environ: Environ, **facts: Any) -> None:
     """Do what the server does when an exchange is over."""
-    outcome = Outcome(
+    outcome = ExchangeOutcome(
         **{
             "status": 200,
             "bytes_received": 0,

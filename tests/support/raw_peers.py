@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from contextlib import contextmanager
 
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.net.listen import listen
 from tests.support.rings import make_device
@@ -14,7 +14,7 @@ _LENGTH = re.compile(rb"\r\ncontent-length: ([0-9]+)\r\n", re.IGNORECASE)
 
 
 def raw_node(port, number=1, device="sdb1"):
-    return Node(make_device(number, device=device, port=port, replication_port=port), index=0)
+    return ReplicaLocation(make_device(number, device=device, port=port, replication_port=port), index=0)
 
 
 @contextmanager

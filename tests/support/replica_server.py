@@ -7,8 +7,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from objstore.http.client.api import ConnectionPool
-from objstore.peers.database_replication import DatabasePeers, Place
-from objstore.ring.model import Node
+from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
+from objstore.ring.model import ReplicaLocation
 from tests.support.http import running_server
 from tests.support.rings import make_device
 
@@ -67,7 +67,11 @@ def replica_server(*answers, device="sdb3", partition=7, hash_hex="0" * 32, head
     """(the server, a Place on it, DatabasePeers to call it with)."""
     server = ReplicaServer(answers, headers)
     with running_server(server) as running:
-        node = Node(make_device(1, port=running.port, replication_port=running.port, device=device), index=0)
+        node = ReplicaLocation(make_device(1, port=running.port, replication_port=running.port, device=device), index=0)
         pool = ConnectionPool()
-        yield server, Place(node, partition, hash_hex), DatabasePeers(pool, conn_timeout_s=5, node_timeout_s=20)
+        yield (
+            server,
+            DatabaseLocation(node, partition, hash_hex),
+            DatabasePeers(pool, conn_timeout_s=5, node_timeout_s=20),
+        )
         pool.close()

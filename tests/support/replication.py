@@ -19,14 +19,14 @@ from objstore.daemon.pass_ import EVERYTHING
 from objstore.http.client.api import ConnectionPool
 from objstore.http.server.listener import Server
 from objstore.object.app import build
-from objstore.object.passes.local_rings import Here, RingBook
+from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
-from objstore.object.passes.replicate.transfer import Deliverer
+from objstore.object.passes.replicate.transfer import ObjectTransfers
 from objstore.object.settings import ObjectServerSettings
-from objstore.peers.exchange import Caller
+from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.objects.ssync_sender import InBandSender
+from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -35,7 +35,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 
 RECENT = float(int(time.time()) - 3600)
 """An hour ago: far from the age at which tombstones go, for the servers go by the real clock."""
@@ -52,19 +52,19 @@ def make_replicator(nodes, node, *, rsync=None, clock=None, timeout_s=60.0, port
 
 
 def assemble(engine, devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rules) -> ObjectReplicator:
-    places = PartitionPlaces(devices, GreenFs())
+    places = PartitionDirectories(devices, GreenFs())
     threads = DeviceThreads(2)
-    caller = Caller(ConnectionPool(), 10.0, timeout_s)
+    caller = BackendCaller(ConnectionPool(), 10.0, timeout_s)
     calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(10.0, timeout_s)))
     return ObjectReplicator(
         engine=engine,
         places=places,
         policies=cluster.policies,
-        rings=RingBook(cluster.swift_dir, cluster.policies),
-        here=Here(frozenset({"127.0.0.1"}), port),
+        rings=ObjectRings(cluster.swift_dir, cluster.policies),
+        here=LocalServer(frozenset({"127.0.0.1"}), port),
         calls=calls,
-        deliverer=Deliverer(
-            engine, places, cluster.secrets, calls, InBandSender(caller, timeout_s, timeout_s), threads, rsync
+        deliverer=ObjectTransfers(
+            engine, places, cluster.secrets, calls, SsyncSender(caller, timeout_s, timeout_s), threads, rsync
         ),
         threads=threads,
         clock=clock,
@@ -89,7 +89,7 @@ class Copies:
     def __init__(self, nodes) -> None:
         self.nodes = nodes
         self.cluster = load_cluster(nodes.directory)
-        self.ring = RingBook(nodes.directory, self.cluster.policies).seen[0]
+        self.ring = ObjectRings(nodes.directory, self.cluster.policies).seen[0]
 
     def engine(self, node) -> DiskEngine:
         return DiskEngine(Devices(self.nodes.device_root(node), False), self.cluster.secrets, SystemClock())

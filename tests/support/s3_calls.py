@@ -11,10 +11,10 @@ from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import page
-from objstore.s3.auth.authentication import Signed
+from objstore.s3.auth.authentication import VerifiedSignature
 from objstore.s3.auth.payload import UNSIGNED
-from objstore.s3.call import Call
-from objstore.s3.protocol.target import Target
+from objstore.s3.call import S3Call
+from objstore.s3.protocol.target import S3Target
 from objstore.s3.settings import S3Settings
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, make_environ
@@ -48,5 +48,7 @@ def make_call(
     if user is not None:
         environ |= {keys.REMOTE_USER: user, keys.AUTHORIZE: _authorize}
         owner = user.partition(":")[0]
-        signed = Signed(AccessKey("id", "secret", f"AUTH_{owner}", owner, user, lambda environ: None), UNSIGNED)
-    return Call(app or RecordingApp(), environ, Target(bucket, key), query or {}, signed, None, S3Settings())
+        signed = VerifiedSignature(
+            AccessKey("id", "secret", f"AUTH_{owner}", owner, user, lambda environ: None), UNSIGNED
+        )
+    return S3Call(app or RecordingApp(), environ, S3Target(bucket, key), query or {}, signed, None, S3Settings())

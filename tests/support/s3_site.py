@@ -20,9 +20,9 @@ from objstore.core.names import wsgi_of
 from objstore.http.wsgi.environ import DELETIONS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.s3.auth.authentication import Signed, payload_of
+from objstore.s3.auth.authentication import VerifiedSignature, payload_of
 from objstore.s3.auth.payload import UNSIGNED
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import target_of
 from objstore.s3.routes import operation_of
@@ -120,12 +120,12 @@ class S3Site:
         return front
 
     def _answer(self, app, environ):
-        signed = Signed(self._key, UNSIGNED)
+        signed = VerifiedSignature(self._key, UNSIGNED)
         query = Request(environ).query
         try:
             target = target_of(environ["PATH_INFO"], None)
             operation = operation_of(environ["REQUEST_METHOD"], target, query)
             payload = payload_of(environ, signed)
-            return operation(Call(app, environ, target, query, signed, payload, self._settings))
+            return operation(S3Call(app, environ, target, query, signed, payload, self._settings))
         except S3Error as error:
             return Response(error.status, {"x-code": error.code, **error.headers}, error.message.encode())

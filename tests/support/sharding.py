@@ -14,7 +14,7 @@ from objstore.core.listing import Selection
 from objstore.db import metadata as meta
 from objstore.db.connection import chexor
 from objstore.db.replication.outbound import snapshot
-from objstore.wire.shard_range import ShardRange, State
+from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import Replicas
 
 ALL = (0, 1, 2)
@@ -45,19 +45,19 @@ class Sharding:
 
     def enable(self, replicas=ALL):
         """swift-manage-shard-ranges has found the ranges."""
-        self.set_state([self.own._replace(epoch=self.epoch)], State.SHARDING, replicas)
-        self.set_state(self.shards, State.FOUND, replicas)
+        self.set_state([self.own._replace(epoch=self.epoch)], ShardState.SHARDING, replicas)
+        self.set_state(self.shards, ShardState.FOUND, replicas)
         return self
 
     def begin(self, replicas=ALL):
         """The shards exist and are empty, and these replicas have a fresh database beside the retiring one."""
         self.enable(replicas)
         now = self.databases.clock.now()
-        root = meta.stamped([("X-Container-Sysmeta-Shard-Quoted-Root", self.root.path)], now)
+        root = meta.with_timestamp([("X-Container-Sysmeta-Shard-Quoted-Root", self.root.path)], now)
         for shard in self.shards:
             for broker in self.brokers(shard.name):
                 broker.create(*shard.name.split("/"), now, now, 0, root)
-        self.set_state(self.shards, State.CREATED, replicas)
+        self.set_state(self.shards, ShardState.CREATED, replicas)
         for broker in self.brokers(self.path, replicas):
             location = broker.database.location
             broker.database.flush()
@@ -75,14 +75,16 @@ class Sharding:
             rows = [row for replica in replicas for row in self.rows(self.path, replica) if shard.covers(row.name)]
             for broker in self.brokers(shard.name):
                 broker.add_many(rows)
-        self.set_state(self.shards[:count], State.CLEAVED, replicas)
+        self.set_state(self.shards[:count], ShardState.CLEAVED, replicas)
         return self
 
     def finish(self, replicas=ALL, *, tells_root=True):
         """These replicas have only the fresh database."""
         self.cleave(None, replicas)
         own = self.own._replace(epoch=self.epoch, deleted=int(self.root is not self), timestamp=self._now())
-        changed = self.set_state([own], State.SHARDED, replicas) + self.set_state(self.shards, State.ACTIVE, replicas)
+        changed = self.set_state([own], ShardState.SHARDED, replicas) + self.set_state(
+            self.shards, ShardState.ACTIVE, replicas
+        )
         for broker in self.brokers(self.path, replicas):
             os.unlink(broker.database.location.new_path)
         if self.root is not self and tells_root:
@@ -104,7 +106,9 @@ class Sharding:
         return changed
 
     def _range(self, name, lower, upper):
-        return ShardRange(name, self.epoch, lower, upper, 0, 0, self.epoch, 0, State.FOUND, self.epoch, None, 0, -1)
+        return ShardRange(
+            name, self.epoch, lower, upper, 0, 0, self.epoch, 0, ShardState.FOUND, self.epoch, None, 0, -1
+        )
 
     def _now(self):
         return self.databases.clock.now().normal

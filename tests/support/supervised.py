@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from objstore.runtime import green
-from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import Program, Worker
 
 
@@ -59,7 +59,7 @@ def main(directory: Path) -> int:
         print(text, flush=True)
 
     supervisor = Supervisor(
-        plan, Options(str(directory), run_directory=directory), say=say, on_ready=lambda: say("ready")
+        plan, SupervisorOptions(str(directory), run_directory=directory), say=say, on_ready=lambda: say("ready")
     )
     try:
         return supervisor.run()

@@ -20,9 +20,9 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 from objstore.config.cluster import load_cluster
 from objstore.config.sync_realms import FILE_NAME, load_realms
-from objstore.container.passes.sync.daemon import ContainerSync, share_in
-from objstore.container.passes.sync.peer import Peer
-from objstore.container.passes.sync.settings import ContainerSyncSettings
+from objstore.container.passes.sync.daemon import ContainerSyncDaemon, share_in
+from objstore.container.passes.sync.peer import RemoteCluster
+from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
 from objstore.core.http.headers import environ_key
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.container.broker import KIND, ContainerBroker
@@ -35,8 +35,8 @@ from objstore.middleware import gatekeeper
 from objstore.middleware.objects.slo.filter import Slo
 from objstore.middleware.objects.slo.settings import SloSettings
 from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
-from objstore.middleware.signed.container_sync import ContainerSync as FarFilter
-from objstore.middleware.signed.container_sync import ContainerSyncSettings as FarSettings
+from objstore.middleware.signed.container_sync import ContainerSyncFilter as FarFilter
+from objstore.middleware.signed.container_sync import ContainerSyncFilterSettings as FarSettings
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
@@ -162,17 +162,17 @@ class SyncWorld:
         return proxy.at_the_edge(Slo(Symlink(faulty, SymlinkSettings()), SloSettings()))
 
     def daemon(self, node, **settings):
-        found, problems = ContainerSyncSettings.from_pairs({"allowed_sync_hosts": "127.0.0.1", **settings})
+        found, problems = ContainerSyncDaemonSettings.from_pairs({"allowed_sync_hosts": "127.0.0.1", **settings})
         assert not problems
         port = self.nodes.port(node, "container")
-        return ContainerSync(
+        return ContainerSyncDaemon(
             found,
             Devices(str(self.nodes.device_root(node)), False),
             Databases(KIND, logging.getLogger("test")),
             self.cluster.secrets,
             lambda: self._realms,
             lambda device, partition: share_in(self.ring, {"127.0.0.1"}, port, device, partition),
-            Peer([self.way]),
+            RemoteCluster([self.way]),
             InternalClient(self._near_side(), "sync under test"),
             SystemClock(),
         )

@@ -24,7 +24,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore.runtime.process import current
-from objstore.runtime.process.priority import BEST_EFFORT, Priority, take
+from objstore.runtime.process.priority import BEST_EFFORT, Priority, set_priority
 from tests.support.packages import programs
 from tests.support.seccomp import ALLOW, AT_LEAST, EQUAL, MASKED_EQUAL, NOT_EQUAL, Argument, Filter, error
 
@@ -83,7 +83,7 @@ def restrict(settings: Settings) -> None:
     _limit_files(int(left.pop("LimitNOFILE")))
     if "Nice" in left:
         assert left.pop("IOSchedulingClass") == "best-effort"
-        refused = take(Priority(int(left.pop("Nice")), BEST_EFFORT, int(left.pop("IOSchedulingPriority"))))
+        refused = set_priority(Priority(int(left.pop("Nice")), BEST_EFFORT, int(left.pop("IOSchedulingPriority"))))
         assert not refused, refused
     if left.pop("NoNewPrivileges", "") == "yes":
         _call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)

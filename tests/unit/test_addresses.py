@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from objstore.runtime.green import monotonic
-from objstore.runtime.net.resolver import SocketAddress, addresses_of, in_turn
+from objstore.runtime.net.resolver import SocketAddress, addresses_of, with_deadlines
 
 FOUR = [SocketAddress(socket.AF_INET, (f"192.0.2.{number}", 80)) for number in range(4)]
 
@@ -27,10 +27,10 @@ def test_a_name_without_an_address_is_an_error(name):
 
 def test_each_address_has_its_share_of_the_time_that_is_left():
     start = monotonic()
-    shares = [turn_ends - start for _, turn_ends in in_turn(FOUR, start + 1000)]
+    shares = [turn_ends - start for _, turn_ends in with_deadlines(FOUR, start + 1000)]
     # Nobody used any of the time, so that it is shared by fewer and fewer.
     assert shares == pytest.approx([250, 333.3, 500, 1000], abs=1)
 
 
 def test_after_the_deadline_the_others_are_still_named():
-    assert [address for address, _ in in_turn(FOUR, monotonic() - 1)] == FOUR
+    assert [address for address, _ in with_deadlines(FOUR, monotonic() - 1)] == FOUR

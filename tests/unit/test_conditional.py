@@ -2,13 +2,13 @@
 
 import pytest
 
-from objstore.core.http.conditional import Conditions, Verdict, entity_tags, parse_http_date, range_applies
+from objstore.core.http.conditional import Conditions, PreconditionResult, entity_tags, parse_http_date, range_applies
 
 ETAG = "5d41402abc4b2a76b9719d911017c592"
 MODIFIED = 1_700_000_000
 DATE = "Tue, 14 Nov 2023 22:13:20 GMT"
 PAST, FUTURE = "Mon, 01 Jan 1990 00:00:00 GMT", "Fri, 01 Jan 2100 00:00:00 GMT"
-OK, SAME, NO = Verdict.PROCEED, Verdict.NOT_MODIFIED, Verdict.FAILED
+OK, SAME, NO = PreconditionResult.PROCEED, PreconditionResult.NOT_MODIFIED, PreconditionResult.FAILED
 
 
 @pytest.mark.parametrize(

@@ -13,13 +13,13 @@ import pytest
 from objstore.container.passes.reconcile.daemon import ContainerPolicies
 from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.http.client.api import ConnectionPool
-from objstore.object.passes.expire.batch import TogetherExpirer
+from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.update.daemon import ObjectUpdater
 from objstore.peers.account_rows import AccountRows
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.container_rows import ContainerRows
-from objstore.peers.database_replication import DatabasePeers, Place
-from objstore.peers.direct_client import NO_ANSWER, DirectClient
+from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
+from objstore.peers.direct_client import NO_RESPONSE, DirectClient
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
@@ -87,7 +87,7 @@ def remove_rows(node):
 def expire(node, *, ring=None, rows=None, names=("o",)):
     """One object is asked about as it is, several in a BATCH."""
     tasks = {task_of(f"0000000100-a/c/{name}"): 0 for name in names}
-    together = TogetherExpirer(BatchClient(client()), lambda index: ring or ring_of([node]), SECRETS, rows, 604_800.0)
+    together = BatchExpirer(BatchClient(client()), lambda index: ring or ring_of([node]), SECRETS, rows, 604_800.0)
     return together.expire(tasks, 200.0)
 
 
@@ -105,15 +105,15 @@ QUESTIONS = {
         lambda said: isinstance(said, NodeFailure),
     ),
     "database replicator: sync": (
-        lambda node: database_peers().sync(Place(node, 7, "0" * 32), [], ("a", "c")),
+        lambda node: database_peers().sync(DatabaseLocation(node, 7, "0" * 32), [], ("a", "c")),
         lambda said: isinstance(said, NodeFailure),
     ),
     "database replicator: rows": (
-        lambda node: database_peers().merge_items(Place(node, 7, "0" * 32), [], "id"),
+        lambda node: database_peers().merge_items(DatabaseLocation(node, 7, "0" * 32), [], "id"),
         lambda said: isinstance(said, NodeFailure),
     ),
     "database replicator: shard ranges": (
-        lambda node: database_peers().shard_ranges(Place(node, 7, "0" * 32)),
+        lambda node: database_peers().shard_ranges(DatabaseLocation(node, 7, "0" * 32)),
         lambda said: isinstance(said, NodeFailure),
     ),
     "object updater": (tell_rows, lambda said: not said.is_success),
@@ -132,13 +132,13 @@ QUESTIONS = {
         lambda node: DirectClient(conn_timeout_s=20, node_timeout_s=20, monotonic=SimClock().monotonic).page(
             node, 7, "a", "c", ""
         ),
-        lambda said: said == NO_ANSWER,
+        lambda said: said == NO_RESPONSE,
     ),
     "reaper: a deletion": (
         lambda node: DirectClient(conn_timeout_s=20, node_timeout_s=20, monotonic=SimClock().monotonic).delete(
             node, 7, "/a/c/o", []
         ),
-        lambda said: said == NO_ANSWER,
+        lambda said: said == NO_RESPONSE,
     ),
 }
 
@@ -160,7 +160,7 @@ def deferred(tmp_path):
     headers = {"x-timestamp": ts(5).internal, "x-size": "3", "x-content-type": "text/x", "x-etag": "e"}
     update = DeferredUpdate("PUT", "a", "c", "o", headers)
     layout = DeviceLayout(str(tmp_path / "sda"))
-    path = pending.keep(Fs(), layout, 0, SECRETS.hash_path("a", "c", "o"), ts(5), update)
+    path = pending.save_update(Fs(), layout, 0, SECRETS.hash_path("a", "c", "o"), ts(5), update)
 
     def run(nodes):
         rows = ContainerRows(client(), SimClock().monotonic)
@@ -271,7 +271,7 @@ def test_a_delete_that_one_server_refuses_is_left_to_the_proxy_and_tells_no_rows
 
     ring = ring_of(nodes)
     batches = BatchClient(Client("tester", PATIENT))
-    together = TogetherExpirer(batches, lambda index: ring, SECRETS, Rows(), 604_800.0)
+    together = BatchExpirer(batches, lambda index: ring, SECRETS, Rows(), 604_800.0)
     assert together.expire({task_of("0000000100-a/c/o"): 0}, 200.0) == {}
     assert asked == ["HEAD"] * 3 + ["DELETE"] * 3
 
@@ -322,10 +322,10 @@ PAGES = {
 @pytest.mark.parametrize("lie", PAGES)
 def test_a_listing_that_is_none_has_nothing_deleted(peers, lie):
     node, _ = peers(answer(body=PAGES[lie]))
-    assert QUESTIONS["reaper: a listing"][0](node) == NO_ANSWER
+    assert QUESTIONS["reaper: a listing"][0](node) == NO_RESPONSE
 
 
 def test_a_listing_of_a_policy_that_is_no_number_has_nothing_deleted(peers):
     body = json.dumps([{"name": "o"}]).encode()
     node, _ = peers(answer(body=body, X_Backend_Storage_Policy_Index="gold"))
-    assert QUESTIONS["reaper: a listing"][0](node) == NO_ANSWER
+    assert QUESTIONS["reaper: a listing"][0](node) == NO_RESPONSE

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.core.http.ranges import RangeSpec, Span, multipart, parse, resolve, unsatisfied
+from objstore.core.http.ranges import ByteSpan, RangeSpec, multipart, parse, resolve, unsatisfied
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_ignored(header):
     ],
 )
 def test_resolved_against_26_bytes(header, spans):
-    assert resolve(parse(header), 26) == tuple(Span(*span) for span in spans)
+    assert resolve(parse(header), 26) == tuple(ByteSpan(*span) for span in spans)
 
 
 def test_fifty_pieces_are_served_and_fifty_one_refused():
@@ -94,13 +94,13 @@ def test_of_an_empty_body(header, expected):
 
 
 def test_content_range():
-    assert Span(5, 10).content_range(26) == "bytes 5-9/26"
+    assert ByteSpan(5, 10).content_range(26) == "bytes 5-9/26"
     assert unsatisfied(26) == "bytes */26"
 
 
 def test_multipart_frames_each_span_and_counts_every_byte():
     body = b"abcdefghijklmnopqrstuvwxyz"
-    framed = multipart((Span(0, 2), Span(4, 6)), 26, "text/x-al", "0" * 32)
+    framed = multipart((ByteSpan(0, 2), ByteSpan(4, 6)), 26, "text/x-al", "0" * 32)
     whole = b"".join(head + body[span.start : span.stop] for head, span in framed.parts) + framed.tail
     assert whole == (
         b"--" + b"0" * 32 + b"\r\nContent-Type: text/x-al\r\nContent-Range: bytes 0-1/26\r\n\r\nab\r\n"

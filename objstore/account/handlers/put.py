@@ -18,7 +18,7 @@ def put(service: AccountService, request: Request) -> Response:
     path = request.backend_path(3, 4)
     if path.container is not None:
         return put_row(service, request, path)
-    service.node.check_room(path)
+    service.node.check_free_space(path)
     return put_account(service, request, path)
 
 
@@ -48,7 +48,7 @@ def put_row(service: AccountService, request: Request, path: BackendPath) -> Res
     put, delete, object_count, bytes_used, policy_index = account_update.decode(request.header)
     is_deleted = int(is_gone(put, delete, object_count))
     if not is_deleted:  # Deleting a container frees space and waits for this row, so it must work on a full drive.
-        service.node.check_room(path)
+        service.node.check_free_space(path)
     broker = service.broker(path)
     if not _accepts_rows(service, request, path, broker):
         return plain(HTTPStatus.NOT_FOUND, "No such account")

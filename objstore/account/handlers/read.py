@@ -12,7 +12,7 @@ from objstore.core.errors import NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
-from objstore.db.account.broker import AccountInfo, AccountState
+from objstore.db.account.broker import AccountStat, AccountState
 from objstore.db.walk import Row
 from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
@@ -56,7 +56,7 @@ def get(service: AccountService, request: Request) -> Response:
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 
 
-def missing(info: AccountInfo | None, more: Mapping[str, str] = {}) -> Response:
+def missing(info: AccountStat | None, more: Mapping[str, str] = {}) -> Response:
     """Returns the 404 for a deleted account, or for one without a database if `info` is None."""
     headers = account_info.DELETED if info is not None and info.is_marked_deleted else {}
     return plain(HTTPStatus.NOT_FOUND, headers={**headers, **more})

@@ -7,15 +7,15 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from objstore.core.errors import DeviceUnavailable
-from objstore.daemon.pass_ import Job, Scope
+from objstore.daemon.pass_ import PassJob, PassScope
 from objstore.db import on_disk
-from objstore.db.account.reaper_queries import Unreadable
+from objstore.db.account.reaper_queries import UnreadableDatabase
 from objstore.db.location import ACCOUNTS, Location
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
 from objstore.runtime.disk.devices import Devices
 
-J = TypeVar("J", bound=Job)
+J = TypeVar("J", bound=PassJob)
 JobsIn = Callable[[Location, str, int, int], Iterator[J]]
 """Yields the jobs of one account, and may raise UnreadableDatabase.
 
@@ -24,25 +24,25 @@ The arguments are the database, the drive's name, its index among the primaries,
 
 
 @dataclass(frozen=True, slots=True)
-class CannotRead(Job):
+class UnreadableAccountJob(PassJob):
     reason: str
 
 
 def jobs_of_accounts(
-    devices: Devices, ring: Ring, addresses: frozenset[str], port: int, scope: Scope, jobs_in: JobsIn[J]
-) -> Iterator[J | CannotRead]:
+    devices: Devices, ring: Ring, addresses: frozenset[str], port: int, scope: PassScope, jobs_in: JobsIn[J]
+) -> Iterator[J | UnreadableAccountJob]:
     """Yields the jobs of all local accounts. `addresses` and `port` identify this node's drives in the ring."""
     for name, device in sorted(local_devices(ring, addresses, port).items()):
         if scope.has_device(name):
             try:
                 yield from _jobs_of_device(devices, ring, name, device.id, scope, jobs_in)
             except (OSError, DeviceUnavailable) as error:
-                yield CannotRead(f"{name}/{ACCOUNTS}", name, str(error))
+                yield UnreadableAccountJob(f"{name}/{ACCOUNTS}", name, str(error))
 
 
 def _jobs_of_device(
-    devices: Devices, ring: Ring, device: str, device_id: int, scope: Scope, jobs_in: JobsIn[J]
-) -> Iterator[J | CannotRead]:
+    devices: Devices, ring: Ring, device: str, device_id: int, scope: PassScope, jobs_in: JobsIn[J]
+) -> Iterator[J | UnreadableAccountJob]:
     path = devices.path(device)
     for partition in on_disk.partitions(path, ACCOUNTS):
         if partition >= ring.partition_count or not scope.has_partition(partition):
@@ -54,5 +54,5 @@ def _jobs_of_device(
         for location in on_disk.locations(path, ACCOUNTS, partition):
             try:
                 yield from jobs_in(location, device, index, len(primaries))
-            except Unreadable as error:
-                yield CannotRead(f"{device}/{ACCOUNTS}/{partition}/{location.hash}", device, str(error))
+            except UnreadableDatabase as error:
+                yield UnreadableAccountJob(f"{device}/{ACCOUNTS}/{partition}/{location.hash}", device, str(error))

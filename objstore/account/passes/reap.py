@@ -13,20 +13,20 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from objstore.account.passes.local_accounts import CannotRead, jobs_of_accounts
+from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.reap_plan import is_ours, shared_out
 from objstore.account.passes.reap_settings import AccountReaperSettings
 from objstore.config.settings import reads
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.policy import Policies
-from objstore.daemon.context import Surroundings
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.account.reaper_queries import containers_of, deleted_account
 from objstore.db.location import Location
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.direct_client import DirectClient, Page
-from objstore.ring.model import Node, Ring
+from objstore.peers.direct_client import DirectClient, NamePage
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
@@ -49,7 +49,7 @@ _log = logging.getLogger("objstore.account-reaper")
 
 
 @dataclass(frozen=True, slots=True)
-class Reap(Job):
+class ReapContainerJob(PassJob):
     """A job that deletes objects of one container. `overdue_s` is the time since the account became due for reaping."""
 
     account: str
@@ -96,12 +96,12 @@ class AccountReaper:
 
     # Finding jobs
 
-    def jobs(self, scope: Scope) -> Iterator[Reap | CannotRead]:
+    def jobs(self, scope: PassScope) -> Iterator[ReapContainerJob | UnreadableAccountJob]:
         self._progress = {}
         ring = self.rings("account")
         return jobs_of_accounts(self.devices, ring, self.addresses, self.port, scope, self._jobs_in)
 
-    def _jobs_in(self, location: Location, device: str, index: int, primary_count: int) -> Iterator[Reap]:
+    def _jobs_in(self, location: Location, device: str, index: int, primary_count: int) -> Iterator[ReapContainerJob]:
         found = deleted_account(location)
         if found is None:
             return
@@ -112,12 +112,12 @@ class AccountReaper:
             if is_ours(container, index, primary_count, overdue_s):
                 base = f"{device}/{found.account}/{container}"
                 for number in range(min(1 + max(count, 0) // OBJECTS_PER_JOB, JOBS_PER_CONTAINER)):
-                    yield Reap(f"{base}#{number}", device, found.account, container, overdue_s)
+                    yield ReapContainerJob(f"{base}#{number}", device, found.account, container, overdue_s)
 
     # Running jobs
 
-    def run(self, job: Reap | CannotRead) -> Counts:
-        if isinstance(job, CannotRead):
+    def run(self, job: ReapContainerJob | UnreadableAccountJob) -> Counts:
+        if isinstance(job, UnreadableAccountJob):
             _log.error("job=%s problem=%s: the account could not be read", job.key, job.reason)
             return {FAILURES: 1}
         counts: Counter[str] = Counter()
@@ -135,7 +135,7 @@ class AccountReaper:
         """Returns no recon values, like Swift's reaper. `objstore status` shows the counts."""
         return {}
 
-    def _next_page(self, job: Reap, progress: _Progress, counts: Counter[str]) -> Page | None:
+    def _next_page(self, job: ReapContainerJob, progress: _Progress, counts: Counter[str]) -> NamePage | None:
         """Returns the next page to delete, or None at the end of the listing. The last job deletes the container."""
         with progress.turn:
             if progress.is_listed:
@@ -157,14 +157,14 @@ class AccountReaper:
             self._finish(job, progress, counts)
         return None
 
-    def _delete_all(self, job: Reap, page: Page, progress: _Progress, counts: Counter[str]) -> None:
+    def _delete_all(self, job: ReapContainerJob, page: NamePage, progress: _Progress, counts: Counter[str]) -> None:
         failed = self._delete_objects(job, page.names, page.policy_index, counts)
         progress.is_clean = progress.is_clean and not failed
         progress.at_work -= 1
         if progress.is_listed and not progress.at_work:
             self._finish(job, progress, counts)
 
-    def _finish(self, job: Reap, progress: _Progress, counts: Counter[str]) -> None:
+    def _finish(self, job: ReapContainerJob, progress: _Progress, counts: Counter[str]) -> None:
         """Deletes the container after its listing is exhausted, together with any objects in other policies."""
         if not progress.is_clean:
             self._note_remaining(job, counts)
@@ -184,7 +184,7 @@ class AccountReaper:
             )
             self._note_remaining(job, counts)
 
-    def _note_remaining(self, job: Reap, counts: Counter[str]) -> None:
+    def _note_remaining(self, job: ReapContainerJob, counts: Counter[str]) -> None:
         counts["containers_remaining"] += 1
         counts[FAILURES] += 1
         if job.overdue_s >= self.warn_after_s:
@@ -193,7 +193,7 @@ class AccountReaper:
                 job.account, job.container, job.overdue_s,
             )  # fmt: skip
 
-    def _reap_other_policies(self, job: Reap, counts: Counter[str]) -> bool:
+    def _reap_other_policies(self, job: ReapContainerJob, counts: Counter[str]) -> bool:
         """Deletes objects that are stored with another policy than the container's. Returns whether there were any."""
         found = 0
         for policy in self.policies:
@@ -207,7 +207,7 @@ class AccountReaper:
                 marker = page.names[-1]
         return found > 0
 
-    def _page(self, job: Reap, marker: str, policy_index: int | None) -> Page | None:
+    def _page(self, job: ReapContainerJob, marker: str, policy_index: int | None) -> NamePage | None:
         """Returns a page from the first replica that has the container.
 
         The page is empty if no replica has it and at least one responded with 404. Otherwise the result is None.
@@ -216,13 +216,15 @@ class AccountReaper:
         empty_page = None
         for node in nodes:
             response = self.peers.page(node, partition, job.account, job.container, marker, policy_index)
-            if isinstance(response, Page):
+            if isinstance(response, NamePage):
                 return response
             if response == HTTPStatus.NOT_FOUND:
-                empty_page = Page((), 0, False)
+                empty_page = NamePage((), 0, False)
         return empty_page
 
-    def _delete_objects(self, job: Reap, names: Sequence[str], policy_index: int, counts: Counter[str]) -> int:
+    def _delete_objects(
+        self, job: ReapContainerJob, names: Sequence[str], policy_index: int, counts: Counter[str]
+    ) -> int:
         """Deletes objects concurrently. Returns how many of them were not deleted on a majority of their replicas."""
         policy = self.policies.by_index(policy_index)
         if policy is None:
@@ -249,7 +251,7 @@ class AccountReaper:
                 task.kill()
         return failed
 
-    def _delete_object(self, job: Reap, name: str, ring_name: str, policy_index: int) -> bool:
+    def _delete_object(self, job: ReapContainerJob, name: str, ring_name: str, policy_index: int) -> bool:
         nodes, partition = self._primaries_of(ring_name, job.account, job.container, name)
         containers = targets_of(*self._primaries_of("container", job.account, job.container))
         timestamp = self.clock.now().internal
@@ -269,7 +271,7 @@ class AccountReaper:
         gone = sum(is_success(status) or status == HTTPStatus.NOT_FOUND for status in statuses)
         return gone * 2 > len(nodes)
 
-    def _delete_container(self, job: Reap) -> list[int]:
+    def _delete_container(self, job: ReapContainerJob) -> list[int]:
         nodes, partition = self._primaries_of("container", job.account, job.container)
         accounts = targets_of(*self._primaries_of("account", job.account))
         timestamp = self.clock.now().internal
@@ -287,14 +289,14 @@ class AccountReaper:
             for place, node in enumerate(nodes)
         ]
 
-    def _primaries_of(self, ring_name: str, *names: str) -> tuple[tuple[Node, ...], int]:
+    def _primaries_of(self, ring_name: str, *names: str) -> tuple[tuple[ReplicaLocation, ...], int]:
         ring = self.rings(ring_name)
         partition = ring.partition(self.secrets.digest(*names))
         return ring.primaries(partition), partition
 
 
 @reads(AccountReaperSettings)
-def factory(surroundings: Surroundings[AccountReaperSettings]) -> AccountReaper:
+def factory(surroundings: DaemonContext[AccountReaperSettings]) -> AccountReaper:
     settings, cluster, clock = surroundings.settings, surroundings.cluster, surroundings.clock
     names = ["account", "container", *(policy.ring_name for policy in cluster.policies)]
     reloading = {name: ReloadingRing(cluster.swift_dir / f"{name}.ring.gz") for name in names}

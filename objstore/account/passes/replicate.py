@@ -7,7 +7,7 @@ import sqlite3
 from collections.abc import Sequence
 
 from objstore.config.settings import reads
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.db.account.broker import KIND
 from objstore.db.database import Database
 from objstore.db.location import Location
@@ -17,7 +17,7 @@ from objstore.replication.databases.replicator import DatabaseReplicator
 from objstore.replication.databases.settings import AccountReplicatorSettings
 
 
-class Accounts:
+class AccountReplicationHooks:
     """The replicator's hooks for account databases."""
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
@@ -32,5 +32,5 @@ class Accounts:
 
 
 @reads(AccountReplicatorSettings)
-def factory(surroundings: Surroundings[AccountReplicatorSettings]) -> DatabaseReplicator:
-    return make_replicator(surroundings, KIND, lambda ring: Accounts())
+def factory(surroundings: DaemonContext[AccountReplicatorSettings]) -> DatabaseReplicator:
+    return make_replicator(surroundings, KIND, lambda ring: AccountReplicationHooks())

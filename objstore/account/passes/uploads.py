@@ -22,13 +22,13 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from urllib.parse import unquote, urlencode
 
-from objstore.account.passes.local_accounts import CannotRead, jobs_of_accounts
+from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.uploads_settings import AccountUploadReaperSettings
 from objstore.config.settings import reads
 from objstore.core.uploads import (
     KEY,
     PARTS_PREFIX,
-    State,
+    UploadState,
     began,
     bucket_of,
     hidden_container,
@@ -37,8 +37,8 @@ from objstore.core.uploads import (
     parts_prefix,
     upload_name,
 )
-from objstore.daemon.context import Surroundings
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.account.reaper_queries import containers_of, live_account
 from objstore.db.location import Location
 from objstore.http.status import HTTPStatus
@@ -49,9 +49,9 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
 
-TURN_S = 6 * 3600
+ROTATION_S = 6 * 3600
 """How long one of an account's primaries is responsible for a bucket. The duty rotates in case that primary is down."""
-SETTLED_S = 86400.0
+MIN_AGE_S = 86400.0
 """Younger uploads may still be in progress."""
 JOB_S = 60.0
 _FILTERS = ("slo", "versioned_writes", "symlink")
@@ -62,7 +62,7 @@ _log = logging.getLogger("objstore.account-upload-reaper")
 
 
 @dataclass(frozen=True, slots=True)
-class ReapUploads(Job):
+class ReapUploads(PassJob):
     """A job that cleans the hidden container of one bucket."""
 
     account: str
@@ -89,7 +89,7 @@ class AccountUploadReaper:
 
     # Finding jobs
 
-    def jobs(self, scope: Scope) -> Iterator[ReapUploads | CannotRead]:
+    def jobs(self, scope: PassScope) -> Iterator[ReapUploads | UnreadableAccountJob]:
         ring = self.ring()
         return jobs_of_accounts(self.devices, ring, self.addresses, self.port, scope, self._jobs_in)
 
@@ -100,7 +100,7 @@ class AccountUploadReaper:
             if container > beyond:
                 return  # Reserved names sort first.
             bucket = bucket_of(container)
-            if bucket is None or not is_turn(container, index, primary_count, self.clock.now().seconds):
+            if bucket is None or not is_responsible(container, index, primary_count, self.clock.now().seconds):
                 continue
             account = account or live_account(location)
             if account is None:
@@ -109,8 +109,8 @@ class AccountUploadReaper:
 
     # Running jobs
 
-    def run(self, job: ReapUploads | CannotRead) -> Counts:
-        if isinstance(job, CannotRead):
+    def run(self, job: ReapUploads | UnreadableAccountJob) -> Counts:
+        if isinstance(job, UnreadableAccountJob):
             _log.error("job=%s problem=%s: the account could not be read", job.key, job.reason)
             return {FAILURES: 1}
         counts: Counter[str] = Counter()
@@ -162,10 +162,10 @@ class AccountUploadReaper:
                 self._markers[job.key] = name
         return known
 
-    def _is_due(self, state: State, upload: str) -> bool:
+    def _is_due(self, state: UploadState, upload: str) -> bool:
         """Returns whether an upload is old enough to be a leftover."""
         age_s = self.clock.now().seconds - began(upload).seconds
-        return age_s > SETTLED_S if state is State.DONE else 0 < self.abandoned_s < age_s
+        return age_s > MIN_AGE_S if state is UploadState.DONE else 0 < self.abandoned_s < age_s
 
     def _reap_parts(self, container_path: str, known: set[str], counts: Counter[str]) -> None:
         """Tries to delete parts that arrived after their upload was aborted, or whose upload is not in the listing.
@@ -174,13 +174,13 @@ class AccountUploadReaper:
         """
         for name in self._names(container_path, prefix=PARTS_PREFIX, delimiter="\0"):
             upload = name[len(PARTS_PREFIX) : -1]
-            if is_id(upload) and upload not in known and self.clock.now().seconds - began(upload).seconds > SETTLED_S:
+            if is_id(upload) and upload not in known and self.clock.now().seconds - began(upload).seconds > MIN_AGE_S:
                 part = next(self._names(container_path, prefix=parts_prefix(upload)), None)
                 head = self.client.request("HEAD", f"{container_path}/{part}")
                 head.discard()
                 key = unquote(head.headers.get(KEY, ""))
                 if key:
-                    self._delete(f"{container_path}/{upload_name(State.DONE, key, upload)}", counts)
+                    self._delete(f"{container_path}/{upload_name(UploadState.DONE, key, upload)}", counts)
 
     def _delete(self, path: str, counts: Counter[str]) -> None:
         response = self.client.request("DELETE", path)
@@ -208,14 +208,14 @@ class AccountUploadReaper:
             marker = names[-1]
 
 
-def is_turn(container: str, index: int, primary_count: int, now_s: float) -> bool:
+def is_responsible(container: str, index: int, primary_count: int, now_s: float) -> bool:
     """Returns whether the account's primary with this index is currently responsible for a container."""
     digest = hashlib.md5(container.encode("utf-8", "surrogateescape"), usedforsecurity=False).digest()
-    return (int.from_bytes(digest, "big") + int(now_s // TURN_S)) % primary_count == index
+    return (int.from_bytes(digest, "big") + int(now_s // ROTATION_S)) % primary_count == index
 
 
 @reads(AccountUploadReaperSettings)
-def factory(surroundings: Surroundings[AccountUploadReaperSettings]) -> AccountUploadReaper:
+def factory(surroundings: DaemonContext[AccountUploadReaperSettings]) -> AccountUploadReaper:
     """Creates the pass. Raises ConfigError."""
     settings, cluster = surroundings.settings, surroundings.cluster
     ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")

@@ -14,11 +14,11 @@ from typing import Any, TypeVar
 from urllib.parse import quote
 
 from objstore import __version__
-from objstore.admin.remote.errors import refusal_of
-from objstore.client.connections import Connections, Trust
+from objstore.admin.remote.errors import refusal_from_json
+from objstore.client.connections import Connections, TlsTrust
 from objstore.client.errors import ClientError
-from objstore.client.exchange import Bytes, exchange
-from objstore.client.login import Answer, Login, Question
+from objstore.client.exchange import BytesBody, exchange
+from objstore.client.login import ApiRequest, ApiResponse, Login
 from objstore.cluster.agent.rpc import PLAN_S
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
@@ -39,13 +39,13 @@ def texts(answer: Fields, name: str) -> list[str]:
     return found
 
 
-class Console:
+class ConsoleClient:
     """A client of one console. The caller must close it.
 
     Requests raise ConsoleError, or the error that refusal_from_json() reconstructs.
     """
 
-    def __init__(self, address: str, login: Callable[[str], Login], trust: Trust) -> None:
+    def __init__(self, address: str, login: Callable[[str], Login], trust: TlsTrust) -> None:
         """Creates the client without connecting.
 
         address: The console's address, as https://host:port.
@@ -72,7 +72,7 @@ class Console:
             found = Fields.parse(response.body, "response")
             if is_success(response.status):
                 return read(found)
-            error = refusal_of(found, response.status)
+            error = refusal_from_json(found, response.status)
         except (BadFields, ValueError, KeyError, TypeError) as problem:
             raise self._not_understood(f"returned {response.status}, {problem}") from None
         if response.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
@@ -97,7 +97,7 @@ class Console:
             f"{__version__}: {problem}"
         )
 
-    def _authorized(self, method: str, target: str, fields: Mapping[str, Any] | None) -> Answer:
+    def _authorized(self, method: str, target: str, fields: Mapping[str, Any] | None) -> ApiResponse:
         self._token = self._token or self._log_in()
         return self._send(self._connections, method, target, {"X-Auth-Token": self._token}, fields)
 
@@ -107,7 +107,7 @@ class Console:
         login = self._login(endpoint)
         request = login.question
         if request is None:
-            return login.storage(Answer(0, {})).token
+            return login.storage(ApiResponse(0, {})).token
         if self.address.startswith("https:") and request.url.startswith(f"{endpoint}/") and endpoint[:5] == "http:":
             raise ConsoleError(
                 f"{self.address}: the console directs logins to {endpoint}, which does not use TLS; set ST_AUTH "
@@ -136,17 +136,17 @@ class Console:
         target: str,
         headers: Mapping[str, str] | None = None,
         fields: Mapping[str, Any] | None = None,
-    ) -> Answer:
+    ) -> ApiResponse:
         body = b"" if fields is None else json.dumps(fields).encode()
-        return _exchanged(connections, Question(method, f"{self.address}/api/v1/{target}", headers or {}, body))
+        return _exchanged(connections, ApiRequest(method, f"{self.address}/api/v1/{target}", headers or {}, body))
 
 
-def _exchanged(connections: Connections, request: Question) -> Answer:
+def _exchanged(connections: Connections, request: ApiRequest) -> ApiResponse:
     try:
-        reading = exchange(connections, request, Bytes(request.body) if request.body else None)
+        reading = exchange(connections, request, BytesBody(request.body) if request.body else None)
         reading.load()
     except ClientError as error:
         raise ConsoleError(str(error)) from None
     except (OSError, http.client.HTTPException) as error:
         raise ConsoleError(f"{request.url}: {str(error) or type(error).__name__}") from None
-    return Answer(reading.status, reading.headers, reading.body)
+    return ApiResponse(reading.status, reading.headers, reading.body)

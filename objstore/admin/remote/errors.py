@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.admin.drive_changes import WrongZone
-from objstore.admin.nodes import OneMachine
+from objstore.admin.nodes import SingleHostCluster
 from objstore.admin.rings import UnknownNode
 from objstore.admin.users.user_file import UserError
 from objstore.cluster.rebalance.coordinator import VersionConflict
@@ -21,15 +21,15 @@ from objstore.core.errors import DomainError
 
 _TEXT_MAX = 65_536
 _REASONS_MAX = 1000
-_BY_TEXT: Mapping[str, type[UserError | UnknownNode | WrongZone | OneMachine]] = {
+_BY_TEXT: Mapping[str, type[UserError | UnknownNode | WrongZone | SingleHostCluster]] = {
     "user": UserError,
     "unknown-node": UnknownNode,
     "zone": WrongZone,
-    "one-machine": OneMachine,
+    "one-machine": SingleHostCluster,
 }
 
 
-class Refusal(DomainError):
+class ConsoleRefusal(DomainError):
     """An error from the console that commands do not handle specially. `status` is the HTTP status of the response."""
 
     def __init__(self, text: str, status: int) -> None:
@@ -48,7 +48,7 @@ def refusal_to_json(error: Exception) -> dict[str, Any]:
     return {**body, "kind": kind} if kind else body
 
 
-def refusal_of(answer: Fields, status: int) -> Exception:
+def refusal_from_json(answer: Fields, status: int) -> Exception:
     """Reconstructs the error from its JSON form. Raises BadFields if the response is not such a form."""
     # The text will be printed as one line on a terminal.
     text = "".join(each if each.isprintable() else " " for each in answer.long_text("error", _TEXT_MAX))
@@ -57,4 +57,4 @@ def refusal_of(answer: Fields, status: int) -> Exception:
         return VersionConflict(answer.number("expected"), answer.number("found"))
     if kind == "refused":
         return ChangeRefused(*(each.text("text", _TEXT_MAX) for each in answer.objects("reasons", _REASONS_MAX)))
-    return _BY_TEXT[kind](text) if kind in _BY_TEXT else Refusal(text, status)
+    return _BY_TEXT[kind](text) if kind in _BY_TEXT else ConsoleRefusal(text, status)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore.admin.nodes import JoinToken
-from objstore.admin.remote.client import Console
+from objstore.admin.remote.client import ConsoleClient
 from objstore.cluster.strict_json import Fields
 
 _TEXT_MAX = 4096
@@ -15,7 +15,7 @@ _TEXT_MAX = 4096
 class RemoteNodes:
     """The node operations of a remote cluster. Every method raises the errors of ConsoleClient."""
 
-    console: Console
+    console: ConsoleClient
 
     def stop(self, node: str, *, is_killed: bool) -> None:
         self.console.ask(_nothing, "POST", "nodes", node, fields={"action": "stop", "is_killed": is_killed})

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from objstore.admin.remote.client import Console, texts
+from objstore.admin.remote.client import ConsoleClient, texts
 from objstore.cluster.strict_json import Fields
 
 _LIST_MAX = 100_000
 
 
-def remote_ring_status(console: Console) -> dict[str, Any]:
+def remote_ring_status(console: ConsoleClient) -> dict[str, Any]:
     """Returns the remote equivalent of ring_status()."""
 
     def read(response: Fields) -> dict[str, Any]:
@@ -33,12 +33,12 @@ def remote_ring_status(console: Console) -> dict[str, Any]:
     return console.ask(read, "GET", "rings")
 
 
-def remote_node_status(console: Console) -> dict[str, Any]:
+def remote_node_status(console: ConsoleClient) -> dict[str, Any]:
     """Returns status_json() for the console's own directory."""
     return console.ask(Fields.plain, "GET", "processes")
 
 
-def remote_cluster_report(console: Console) -> dict[str, Any]:
+def remote_cluster_report(console: ConsoleClient) -> dict[str, Any]:
     """Returns the remote equivalent of cluster_report()."""
     return console.ask(
         lambda response: {name: value for name, value in response.plain().items() if name in _REPORTED},
@@ -47,7 +47,7 @@ def remote_cluster_report(console: Console) -> dict[str, Any]:
     )
 
 
-def remote_day(console: Console, step: int) -> tuple[list[dict[str, Any]], list[str]]:
+def remote_day(console: ConsoleClient, step: int) -> tuple[list[dict[str, Any]], list[str]]:
     """Returns the time spans as cluster_day() does, and messages about the nodes whose requests are not included."""
 
     def read(response: Fields) -> tuple[list[dict[str, Any]], list[str]]:

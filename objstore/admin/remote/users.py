@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from objstore.admin.remote.client import Console, texts
+from objstore.admin.remote.client import ConsoleClient, texts
 from objstore.admin.users.user_file import NewUser, UserError
 from objstore.cluster.strict_json import Fields
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
@@ -22,14 +22,14 @@ _NOT_SHOWN = (
 class RemoteUsers:
     """The user operations of a remote cluster. Every method may raise UserError or the errors of ConsoleClient."""
 
-    console: Console
+    console: ConsoleClient
 
     @property
     def where(self) -> str:
         return self.console.address
 
     @property
-    def tells_keys(self) -> bool:
+    def can_reveal_keys(self) -> bool:
         return False
 
     def all(self) -> list[User]:

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.admin.fan_out import Answers, ask_others
-from objstore.admin.reports.node_report import node_report, shown_reason
-from objstore.admin.rings import Rings
+from objstore.admin.fan_out import NodeResponses, query_other_nodes
+from objstore.admin.reports.node_report import node_report, reason_to_json
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import Facts, Reason, Verdict, reasons, verdict
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, overall_health, reasons
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.status.collect import copies_left
 from objstore.cluster.status.consistency import consistency
@@ -19,7 +19,7 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 
-ANSWER_S = 4.0
+RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
 _LIST_MAX = 10_000
 _TEXT_MAX = 4096
@@ -31,7 +31,7 @@ _CLUSTER_WIDE = ("copies", "ring")
 class _Finding:
     """A reason with its suggested fix. `machine` names the node on which to run the fix, or is "" for this node."""
 
-    reason: Reason
+    reason: HealthProblem
     step: str
     machine: str = ""
 
@@ -43,13 +43,17 @@ def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
     """
     here = node_report(directory)
-    others: Answers[Fields] = Answers()
+    others: NodeResponses[Fields] = NodeResponses()
     with contextlib.suppress(DomainError):  # The local reasons already explain why the other nodes are unknown.
-        others = ask_others(directory, lambda client, node: checked(client.report(node, "status")), ANSWER_S)
-    return put_together(directory, here, others)
+        others = query_other_nodes(
+            directory, lambda client, node: validate_report(client.report(node, "status")), RESPONSE_TIMEOUT_S
+        )
+    return merge_reports(directory, here, others)
 
 
-def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: Answers[Fields]) -> dict[str, Any]:
+def merge_reports(
+    directory: ClusterDirectory, mine: Mapping[str, Any], others: NodeResponses[Fields]
+) -> dict[str, Any]:
     """Builds the result of cluster_report() from the local report `mine` and the validated reports of the other
     nodes."""
     here = Fields(mine, "status")
@@ -61,26 +65,27 @@ def put_together(directory: ClusterDirectory, mine: Mapping[str, Any], others: A
         found += [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
     found += [
         _finding_here(
-            Reason(Verdict.DEGRADED, "unknown", name, f"node {name} did not report its status: {problem}"), directory
+            HealthProblem(ClusterHealth.DEGRADED, "unknown", name, f"node {name} did not report its status: {problem}"),
+            directory,
         )
         for name, problem in others.problems.items()
         if not any(finding.reason.what == "unknown" and finding.reason.node == name for finding in found)
     ]
-    found.sort(key=lambda finding: finding.reason.severity is not Verdict.DATA_AT_RISK)
+    found.sort(key=lambda finding: finding.reason.severity is not ClusterHealth.DATA_AT_RISK)
     unresponsive = [
         {"name": name, "state": "silent", "problem": problem, "drives": [], "daemons": []}
         for name, problem in others.problems.items()
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
     return {
-        "verdict": verdict(finding.reason for finding in found).value,
+        "verdict": overall_health(finding.reason for finding in found).value,
         "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, [finding.reason for finding in found]),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
 
 
-def checked(report: Fields) -> Fields:
+def validate_report(report: Fields) -> Fields:
     """Validates the report of another node, which may run a different release. Raises BadFields."""
     list(_reasons(report))
     for node in report.objects("nodes", NODES_MAX):
@@ -100,14 +105,14 @@ def checked(report: Fields) -> Fields:
 def _reasons(report: Fields, machine: str = "") -> Iterator[_Finding]:
     for each in report.objects("reasons", _LIST_MAX):
         try:
-            severity = Verdict(each.text("severity"))
+            severity = ClusterHealth(each.text("severity"))
         except ValueError:
-            raise BadFields(f"reasons: severity: expected one of {', '.join(Verdict)}") from None
-        reason = Reason(severity, each.text("what"), each.text("node"), each.text("text", _TEXT_MAX))
+            raise BadFields(f"reasons: severity: expected one of {', '.join(ClusterHealth)}") from None
+        reason = HealthProblem(severity, each.text("what"), each.text("node"), each.text("text", _TEXT_MAX))
         yield _Finding(reason, each.text("step", _TEXT_MAX), machine)
 
 
-def _is_its_own(reason: Reason, report: Fields) -> bool:
+def _is_its_own(reason: HealthProblem, report: Fields) -> bool:
     """Returns whether a reason concerns the reporting node itself, as opposed to second-hand information about
     others."""
     if reason.what == "unknown":
@@ -120,8 +125,8 @@ def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> I
     lost = {each for report in reports for each in _lost(report)}
     # Problems with the rings are already among the reasons.
     with contextlib.suppress(DomainError, ConfigError, OSError):
-        copies = tuple(copies_left(Rings(directory).rings, lost))
-        yield from (_finding_here(reason, directory) for reason in reasons(Facts(copies=copies), 0))
+        copies = tuple(copies_left(RingAdmin(directory).rings, lost))
+        yield from (_finding_here(reason, directory) for reason in reasons(ClusterSnapshot(copies=copies), 0))
 
 
 def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
@@ -129,8 +134,8 @@ def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
         yield (each.text("ip"), each.number("port")), each.text("drive")
 
 
-def _finding_here(reason: Reason, directory: ClusterDirectory) -> _Finding:
-    return _Finding(reason, shown_reason(reason, str(directory.root))["step"])
+def _finding_here(reason: HealthProblem, directory: ClusterDirectory) -> _Finding:
+    return _Finding(reason, reason_to_json(reason, str(directory.root))["step"])
 
 
 def _to_json(finding: _Finding) -> dict[str, str]:

@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.rebalance.usage import ring_directory
 from objstore.ring.model import Device, Ring
 
@@ -18,7 +18,7 @@ Drive = tuple[str, str]
 """The node name and the drive name."""
 
 
-def left_to_move(rings: Rings) -> dict[Drive, int]:
+def left_to_move(rings: RingAdmin) -> dict[Drive, int]:
     """Returns the number of partitions that must leave each local drive.
 
     The call blocks for as long as the drives do. An unreadable drive counts as having none.
@@ -48,7 +48,7 @@ def _misplaced(directory: Path, ring: Ring, device: Device) -> int:
     return sum(not any(part < len(row) and row[part] == device.id for row in ring.rows) for part in held)
 
 
-class Pace:
+class MoveRateEstimator:
     """An estimator of the rate at which partitions move, based on successive observations.
 
     It keeps its state in memory.

@@ -11,15 +11,15 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore.admin.reports.moves import Drive, left_to_move
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import DiskFact, Reason
+from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.report import Status, cluster_status
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.daemon import recon
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.process import control
 
 STEPS = {
@@ -52,8 +52,8 @@ def node_report(directory: ClusterDirectory) -> dict[str, Any]:
 
     Raises control.NotRunning.
     """
-    status = cluster_status(directory, control.ask(directory.run, {"do": "status"}))
-    moves = within({"": lambda: _leaving(directory)}, MOVES_S)
+    status = cluster_status(directory, control.send_command(directory.run, {"do": "status"}))
+    moves = call_with_timeout({"": lambda: _leaving(directory)}, MOVES_S)
     return report(str(directory.root), status, moves.get("", {}), _errors(directory))
 
 
@@ -69,7 +69,7 @@ def _errors(directory: ClusterDirectory) -> dict[Drive, int]:
 
 def _leaving(directory: ClusterDirectory) -> Mapping[Drive, int]:
     try:
-        return left_to_move(Rings(directory))
+        return left_to_move(RingAdmin(directory))
     except (DomainError, ConfigError, OSError):
         return {}  # Problems with the rings and the configuration are already among the reasons.
 
@@ -86,7 +86,7 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
         if row["node"] != "-":
             states.setdefault(row["node"], []).append(row["state"])
     return {
-        "reasons": [shown_reason(reason, directory) for reason in status.reasons],
+        "reasons": [reason_to_json(reason, directory) for reason in status.reasons],
         "nodes": [
             {
                 "name": name,
@@ -100,7 +100,7 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
     }
 
 
-def shown_reason(reason: Reason, directory: str) -> dict[str, str]:
+def reason_to_json(reason: HealthProblem, directory: str) -> dict[str, str]:
     step = STEPS[reason.what].format(directory=shlex.quote(directory), node=reason.node)
     return {
         "severity": reason.severity.value,
@@ -118,7 +118,7 @@ def _state(states: list[str]) -> str:
 
 
 def _drives(
-    node: str, disks: Iterable[DiskFact], leaving: Mapping[Drive, int], errors: Mapping[Drive, int]
+    node: str, disks: Iterable[DriveSnapshot], leaving: Mapping[Drive, int], errors: Mapping[Drive, int]
 ) -> list[dict[str, Any]]:
     return [
         {

@@ -7,11 +7,11 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.http.telemetry.request_history import MINUTES, Minute, Span, read, together
+from objstore.http.telemetry.request_history import MINUTES, HistoryInterval, Minute, read, together
 
 STEP = 5
 """The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
-ANSWER_S = 4.0
+RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together."""
 _SLOW = 0.99
 
@@ -32,9 +32,11 @@ def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[l
     Raises OSError, or DomainError if the other nodes cannot be determined.
     """
     # This import is deferred, because it loads the whole agent protocol.
-    from objstore.admin.fan_out import ask_others
+    from objstore.admin.fan_out import query_other_nodes
 
-    others = ask_others(directory, lambda client, node: _spans_of(client.report(node, "requests")), ANSWER_S)
+    others = query_other_nodes(
+        directory, lambda client, node: _spans_of(client.report(node, "requests")), RESPONSE_TIMEOUT_S
+    )
     days = [read(directory.request_history, now_s, STEP), *others.good.values()]
     return [_to_json(span) for span in together(days, now_s, step)], others.problems
 
@@ -45,20 +47,20 @@ def day_report(directory: ClusterDirectory) -> dict[str, Any]:
     return {"spans": [[span.began_s, span.minutes, *span.total.numbers] for span in spans if span.minutes]}
 
 
-def _spans_of(response: Fields) -> list[Span]:
+def _spans_of(response: Fields) -> list[HistoryInterval]:
     """Parses the result of day_report(). Raises BadFields."""
     spans = response.plain().get("spans")
     try:
         return [
             # Adding to an empty Minute raises an error if the number of counters differs.
-            Span(int(began_s), int(minutes), Minute() + Minute.of([float(number) for number in numbers]))
+            HistoryInterval(int(began_s), int(minutes), Minute() + Minute.of([float(number) for number in numbers]))
             for began_s, minutes, *numbers in spans or ()
         ]
     except (TypeError, ValueError):
         raise BadFields("requests: expected time spans with counters; the node may run a different release") from None
 
 
-def _to_json(span: Span) -> dict[str, Any]:
+def _to_json(span: HistoryInterval) -> dict[str, Any]:
     """Returns a span as JSON values.
 
     minutes: The number of minutes for which there is data.

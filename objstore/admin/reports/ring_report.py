@@ -10,23 +10,23 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.rebalance.changes import NodeAddress
-from objstore.cluster.rebalance.coordinator import Holder
-from objstore.cluster.rebalance.local_steps import LocalSteps
+from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.rebalance.local_steps import LocalStepScheduler
 from objstore.cluster.rebalance.node_addresses import name_of
 from objstore.cluster.state.node_state import differing
 from objstore.cluster.state.ring_manifest import BUILDER_SUFFIX, RING_SUFFIX, digest_of, read_manifest
 from objstore.ring.builder.file import load_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Ring
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import lock
 
 
 @dataclass(frozen=True, slots=True)
-class RingFact:
+class RingSummary:
     """The status of one ring.
 
     sha256: The digest of the ring file.
@@ -84,7 +84,7 @@ def shares(ring: Ring, nodes: Mapping[str, NodeAddress]) -> list[DriveShare]:
     return sorted(found, key=lambda share: (len(share.node), share.node, share.drive))
 
 
-def ring_facts(rings: Rings) -> tuple[int | None, list[str], list[RingFact]]:
+def ring_summaries(rings: RingAdmin) -> tuple[int | None, list[str], list[RingSummary]]:
     """Returns the version of the ring set, notes on problems such as manually installed rings, and each ring's summary.
 
     The version is None if there is no rings.json. Raises DomainError or OSError.
@@ -92,7 +92,7 @@ def ring_facts(rings: Rings) -> tuple[int | None, list[str], list[RingFact]]:
     etc = rings.directory.etc
     notes: list[str] = []
     if rings.has_builders and any(etc.glob(f"*{BUILDER_SUFFIX}")):
-        notes = Holder(etc).foreign()
+        notes = RingCoordinator(etc).foreign()
     manifest = read_manifest(etc, Fs())
     remote: list[tuple[str, str]] = []
     known, problem = rings.cluster
@@ -106,13 +106,13 @@ def ring_facts(rings: Rings) -> tuple[int | None, list[str], list[RingFact]]:
     return None if manifest is None else manifest.version, notes, facts
 
 
-def ring_status(rings: Rings) -> dict[str, Any]:
+def ring_status(rings: RingAdmin) -> dict[str, Any]:
     """Returns the output of `objstore ring status` as JSON values.
 
     nodes: The state of each node. It is empty for a single-machine cluster.
     steps: What the next step of a change is waiting for.
     """
-    version, notes, facts = ring_facts(rings)
+    version, notes, facts = ring_summaries(rings)
     known, _ = rings.cluster
     return {
         "version": version,
@@ -123,25 +123,25 @@ def ring_status(rings: Rings) -> dict[str, Any]:
     }
 
 
-def steps_text(rings: Rings) -> str:
+def steps_text(rings: RingAdmin) -> str:
     """Returns what the next step is waiting for, or "" if there is no step or the ring coordinator does not respond."""
     if rings.client is not None:
         known, _ = rings.cluster
         return "" if known is None else known.steps
-    text = LocalSteps(rings.directory, within).text()
+    text = LocalStepScheduler(rings.directory, call_with_timeout).text()
     if text and not lock.is_held(rings.directory.run):
         return f"{text}; no step starts until the cluster is running: objstore up {rings.directory.root}"
     return text
 
 
-def _summarize(rings: Rings, path: Path, name: str, ring: Ring, remote: Iterable[tuple[str, str]]) -> RingFact:
+def _summarize(rings: RingAdmin, path: Path, name: str, ring: Ring, remote: Iterable[tuple[str, str]]) -> RingSummary:
     """Summarizes one ring. `remote` holds (node, ring file) for each file that differs on a remote node."""
     digest = digest_of(path.read_bytes())
     builder_path = path.with_name(f"{name}{BUILDER_SUFFIX}")
     builder = load_builder(builder_path) if rings.has_builders and builder_path.exists() else None
     shown = builder or RingBuilder.from_ring(ring, 0)
     now_s = int(time.time())
-    return RingFact(
+    return RingSummary(
         name,
         ring.version,
         digest,
@@ -161,7 +161,7 @@ def _draining(ring: Ring) -> int:
     return sum(row.count(device) for row in ring.rows for device in drained)
 
 
-def _differing(rings: Rings, file_name: str, digest: str) -> tuple[str, ...]:
+def _differing(rings: RingAdmin, file_name: str, digest: str) -> tuple[str, ...]:
     """Returns the local nodes whose servers read a different file of this name, or lack it."""
     found: dict[str, None] = {}
     for server in rings.servers:

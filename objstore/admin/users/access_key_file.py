@@ -12,7 +12,7 @@ from objstore.admin.users.user_file import TEMPAUTH, UserError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.inifile import Entry
+from objstore.config.inifile import IniEntry
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key, default_pair, parse_pairs
 from objstore.middleware.auth.tempauth.users import User, parse_users
 from objstore.runtime.disk.fs import Fs
@@ -105,7 +105,7 @@ class AccessKeyFile:
             return []
         return list(parse_users({option: entry.value for option, entry in self._tempauth.entries.items()})[0].values())
 
-    def _lines(self) -> Iterator[tuple[SectionFile, KeyPair, Entry]]:
+    def _lines(self) -> Iterator[tuple[SectionFile, KeyPair, IniEntry]]:
         for section in self._sections:
             for option, entry in section.entries.items():
                 for pair in parse_pairs({option: entry.value})[0].values():

@@ -13,9 +13,9 @@ from typing import Protocol
 from objstore.admin import journal
 from objstore.admin.users import token_keys
 from objstore.admin.users.access_key_file import AccessKeyFile
-from objstore.admin.users.propagation import tell_keys, tell_other_nodes
+from objstore.admin.users.propagation import propagate_access_keys, propagate_user
 from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
-from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import User
@@ -40,7 +40,7 @@ class AnyUsers(Protocol):
     def where(self) -> str: ...
 
     @property
-    def tells_keys(self) -> bool: ...
+    def can_reveal_keys(self) -> bool: ...
 
     def all(self) -> list[User]: ...
 
@@ -87,7 +87,7 @@ class AnyUsers(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Users:
+class LocalUsers:
     """The user operations of a local directory. `author` is recorded in the journal.
 
     Every method may raise UserError, ConfigError, LockTimeout or OSError.
@@ -101,7 +101,7 @@ class Users:
         return str(self.directory.root)
 
     @property
-    def tells_keys(self) -> bool:
+    def can_reveal_keys(self) -> bool:
         return True
 
     def all(self) -> list[User]:
@@ -142,7 +142,7 @@ class Users:
         with locked(self.directory):
             self._keys().revoke_all(f"{account}:{name}")
             users = self._users()
-            (users.discard if is_of_several(self.directory) else users.remove)(account, name)
+            (users.discard if is_multi_node(self.directory) else users.remove)(account, name)
         return self._changed(account, name, "remove")
 
     def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
@@ -155,7 +155,7 @@ class Users:
             keys.put(pair)
         words = [*(["--name", name] if name else []), *(["--expires", pair.until] if pair.until else [])]
         journal.note(self.directory, self.author, "user", "add-key", identity, *words)
-        return pair, tell_keys(self.directory, [pair])
+        return pair, propagate_access_keys(self.directory, [pair])
 
     def revoke_access_key(self, key_id: str) -> list[str]:
         with locked(self.directory):
@@ -163,7 +163,7 @@ class Users:
             pair = keys.find(key_id).revoked()
             keys.put(pair)
         journal.note(self.directory, self.author, "user", "revoke-key", key_id)
-        return tell_keys(self.directory, [pair])
+        return propagate_access_keys(self.directory, [pair])
 
     def push(self, account: str, name: str) -> list[str]:
         """Sends a user to the other nodes again.
@@ -174,15 +174,15 @@ class Users:
         pairs, missed = keys.lines(identity), list[str]()
         if keys.has_user(identity) or not pairs:
             self._users().find(account, name)
-            missed = tell_other_nodes(self.directory, account, name)
-        return list(dict.fromkeys([*missed, *tell_keys(self.directory, pairs)]))
+            missed = propagate_user(self.directory, account, name)
+        return list(dict.fromkeys([*missed, *propagate_access_keys(self.directory, pairs)]))
 
     def rotate_tokens(self, *, drop_old: bool) -> list[str]:
         return token_keys.rotate(self.directory, self.author, drop_old=drop_old)
 
     def _changed(self, account: str, name: str, action: str, *words: str) -> list[str]:
         journal.note(self.directory, self.author, "user", action, f"{account}:{name}", *words)
-        return tell_other_nodes(self.directory, account, name)
+        return propagate_user(self.directory, account, name)
 
     def _users(self) -> UserFile:
         return UserFile.open(self.directory.proxy_conf, Fs())
@@ -196,7 +196,7 @@ def group_words(groups: tuple[str, ...]) -> list[str]:
     return [word for group in groups for word in ("--group", group)] or ["--no-groups"]
 
 
-def access_key_facts(pair: KeyPair) -> dict[str, str | bool | None]:
+def access_key_to_json(pair: KeyPair) -> dict[str, str | bool | None]:
     """Returns an access key as JSON values. The secret is omitted, because others may read what scripts store."""
     return {
         "id": pair.id,

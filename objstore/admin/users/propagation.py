@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from objstore.admin.fan_out import ask_others
+from objstore.admin.fan_out import query_other_nodes
 from objstore.admin.users.access_key_file import AccessKeyFile
 from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
-from objstore.cluster.agent.client import HolderClient
-from objstore.cluster.agent.rpc import ACCESS_KEYS_MAX, ASK_S, AccessKeyLine, UserLine
+from objstore.cluster.agent.client import CoordinatorClient
+from objstore.cluster.agent.rpc import ACCESS_KEYS_MAX, REQUEST_TIMEOUT_S, AccessKeyLine, UserLine
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.state.members import Member
+from objstore.cluster.state.members import ClusterMember
 from objstore.config.errors import ConfigError
 from objstore.core.errors import BadRequest, DomainError
 from objstore.middleware.auth.tempauth.access_keys import KeyPair
@@ -51,7 +51,7 @@ def put_keys_here(directory: ClusterDirectory, lines: Sequence[AccessKeyLine]) -
         raise BadRequest(str(error.problems[0])) from None
 
 
-def tell_other_nodes(directory: ClusterDirectory, account: str, name: str) -> list[str]:
+def propagate_user(directory: ClusterDirectory, account: str, name: str) -> list[str]:
     """Sends a user's current line, or the user's removal, to all other nodes.
 
     Returns messages about the nodes that did not receive it and how to retry. The list is empty on success.
@@ -62,13 +62,13 @@ def tell_other_nodes(directory: ClusterDirectory, account: str, name: str) -> li
     return _send_to_all(directory, lambda client, node: client.change_user(node, line), retry_command)
 
 
-def tell_keys(directory: ClusterDirectory, pairs: Sequence[KeyPair]) -> list[str]:
+def propagate_access_keys(directory: ClusterDirectory, pairs: Sequence[KeyPair]) -> list[str]:
     """Sends access keys of one user to all other nodes. The result is as for propagate_user()."""
     if not pairs:
         return []
     lines = [AccessKeyLine(pair.option, pair.value) for pair in pairs]
 
-    def send(client: HolderClient, node: Member) -> None:
+    def send(client: CoordinatorClient, node: ClusterMember) -> None:
         for start in range(0, len(lines), ACCESS_KEYS_MAX):
             client.put_access_keys(node, lines[start : start + ACCESS_KEYS_MAX])
 
@@ -76,11 +76,11 @@ def tell_keys(directory: ClusterDirectory, pairs: Sequence[KeyPair]) -> list[str
 
 
 def _send_to_all(
-    directory: ClusterDirectory, send: Callable[[HolderClient, Member], None], retry_command: str
+    directory: ClusterDirectory, send: Callable[[CoordinatorClient, ClusterMember], None], retry_command: str
 ) -> list[str]:
     """Calls `send` for every other node. `retry_command` is the command that repeats the change."""
     try:
-        problems = ask_others(directory, send, 2 * ASK_S).problems
+        problems = query_other_nodes(directory, send, 2 * REQUEST_TIMEOUT_S).problems
     except DomainError as error:
         return [f"the change was made on this node only: {error}"]
     missed = [f"{name} did not receive the change: {problem}" for name, problem in problems.items()]

@@ -18,14 +18,14 @@ from functools import partial
 
 from objstore.admin import journal
 from objstore.admin.users.user_file import UserError, UserFile, locked
-from objstore.cluster.agent.client import HolderClient, connect, is_of_several
-from objstore.cluster.agent.rpc import ASK_S, TokenKey
+from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
+from objstore.cluster.agent.rpc import REQUEST_TIMEOUT_S, TokenKey
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.state.members import Member
+from objstore.cluster.state.members import ClusterMember
 from objstore.config.errors import ConfigError
 from objstore.core.errors import BadRequest, DomainError
 from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 
 KEPT = 2
@@ -82,8 +82,8 @@ def rotate(
     )
 
 
-def _client(directory: ClusterDirectory) -> HolderClient | None:
-    if not is_of_several(directory):
+def _client(directory: ClusterDirectory) -> CoordinatorClient | None:
+    if not is_multi_node(directory):
         return None
     try:
         return connect(directory)
@@ -91,18 +91,18 @@ def _client(directory: ClusterDirectory) -> HolderClient | None:
         raise UserError(f"nothing was changed: {error}") from None
 
 
-def _send_to_all(client: HolderClient | None, key: TokenKey) -> list[str]:
+def _send_to_all(client: CoordinatorClient | None, key: TokenKey) -> list[str]:
     """Sends the key to all other nodes and returns messages about those that did not receive it."""
     if client is None:
         return []
     others = [node for node in client.members.nodes if node.id != client.me.id]
     calls: dict[str, Callable[[], str]] = {node.name: partial(_send, client, node, key) for node in others}
-    results = within(calls, 2 * ASK_S)
+    results = call_with_timeout(calls, 2 * REQUEST_TIMEOUT_S)
     problems = {node.name: results.get(node.name, "no response") for node in others}
     return [f"{name} did not receive the change: {problem}" for name, problem in problems.items() if problem]
 
 
-def _send(client: HolderClient, node: Member, key: TokenKey) -> str:
+def _send(client: CoordinatorClient, node: ClusterMember, key: TokenKey) -> str:
     """Sends the key to one node and returns the reason for a failure, or ""."""
     try:
         client.put_token_key(node, key)

@@ -16,7 +16,7 @@ from pathlib import Path
 from objstore.admin.section_file import SectionFile
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError, ConfigProblem
-from objstore.config.inifile import Entry
+from objstore.config.inifile import IniEntry
 from objstore.middleware.auth.tempauth.tokens import fernet_key
 from objstore.middleware.auth.tempauth.users import User, option_for, parse_users
 from objstore.runtime.disk.fs import Fs
@@ -142,7 +142,7 @@ class UserFile:
         keys = [key, *others] if is_first else [*others, key]
         self._file.replace(entry, ", ".join(keys[:keep] if keep else keys))
 
-    def _find(self, account: str, name: str) -> tuple[User, Entry]:
+    def _find(self, account: str, name: str) -> tuple[User, IniEntry]:
         for user, entry in self._entries():
             if user.identity == f"{account}:{name}":
                 if "\n" in entry.value:
@@ -151,7 +151,7 @@ class UserFile:
         known = ", ".join(user.identity for user in self.users())
         raise UserError(f"no user {account}:{name}; known users: {known or 'none'}")
 
-    def _entries(self) -> Iterator[tuple[User, Entry]]:
+    def _entries(self) -> Iterator[tuple[User, IniEntry]]:
         for option, entry in self._file.entries.items():
             users, _ = parse_users({option: entry.value})
             for user in users.values():

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 READ, WRITE, READ_ACP, WRITE_ACP, FULL_CONTROL = "READ", "WRITE", "READ_ACP", "WRITE_ACP", "FULL_CONTROL"
 
-OF_OBJECTS = frozenset(
+OBJECT_ACTIONS = frozenset(
     "s3:" + name
     for name in (
         "AbortMultipartUpload", "BypassGovernanceRetention", "DeleteObject", "DeleteObjectTagging",
@@ -23,7 +23,7 @@ OF_OBJECTS = frozenset(
         "ReplicateTags", "RestoreObject", "UpdateObjectEncryption",
     )
 )  # fmt: skip
-OF_BUCKETS = frozenset(
+BUCKET_ACTIONS = frozenset(
     "s3:" + name
     for name in (
         "CreateBucket", "CreateBucketMetadataTableConfiguration", "DeleteBucket",
@@ -43,7 +43,7 @@ OF_BUCKETS = frozenset(
         "PutReplicationConfiguration",
     )
 )  # fmt: skip
-OF_ACCOUNTS = frozenset({"s3:ListAllMyBuckets"})
+ACCOUNT_ACTIONS = frozenset({"s3:ListAllMyBuckets"})
 """Actions on an account, which a bucket policy cannot name."""
 
 BY_BUCKET_ACL: Mapping[str, str] = {
@@ -70,7 +70,7 @@ BY_OBJECT_ACL: Mapping[str, str] = {
     "s3:PutObjectVersionAcl": WRITE_ACP,
 }
 """The permission in the object's own ACL that grants each action."""
-BY_LISTS = frozenset(
+SWIFT_ACL_ACTIONS = frozenset(
     {
         "s3:AbortMultipartUpload", "s3:DeleteObject", "s3:DeleteObjectVersion", "s3:GetBucketLocation", "s3:GetObject",
         "s3:GetObjectAttributes", "s3:GetObjectVersion", "s3:GetObjectVersionAttributes", "s3:ListBucket",
@@ -78,9 +78,9 @@ BY_LISTS = frozenset(
     }
 )  # fmt: skip
 """The actions that X-Container-Read and X-Container-Write can grant."""
-ABOUT_THE_POLICY = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
+POLICY_ACTIONS = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
 """Actions that a policy cannot deny to the account's administrators, so that they cannot lock themselves out."""
-OWNERS_ALONE = OF_BUCKETS - BY_LISTS - {
+OWNER_ONLY_ACTIONS = BUCKET_ACTIONS - SWIFT_ACL_ACTIONS - {
     "s3:CreateBucket",
     "s3:DeleteBucket",
     "s3:GetBucketVersioning",

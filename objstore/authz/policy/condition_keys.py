@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.authz.policy.actions import OF_OBJECTS
+from objstore.authz.policy.actions import OBJECT_ACTIONS
 
 REQUEST_TAG, EXISTING_TAG = "s3:requestobjecttag/", "s3:existingobjecttag/"
 """Prefixes that are followed by the key of a tag."""
@@ -37,8 +37,8 @@ OF_SOME_ACTIONS: Mapping[str, frozenset[str]] = {
     "s3:max-keys": _LISTINGS,
     "s3:prefix": _LISTINGS,
     "s3:locationconstraint": frozenset({"s3:CreateBucket"}),
-    "s3:versionid": frozenset(action for action in OF_OBJECTS if "ObjectVersion" in action),
-    EXISTING_TAG: OF_OBJECTS,
+    "s3:versionid": frozenset(action for action in OBJECT_ACTIONS if "ObjectVersion" in action),
+    EXISTING_TAG: OBJECT_ACTIONS,
     REQUEST_TAG: _TAG_WRITES,
     REQUEST_TAG_KEYS: _TAG_WRITES,
     "s3:x-amz-acl": _ACL_WRITES,

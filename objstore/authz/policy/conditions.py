@@ -25,17 +25,17 @@ from objstore.authz.policy.condition_keys import (
     REQUEST_TAG,
     is_known,
 )
-from objstore.authz.policy.wildcards import Fact, matches, resolved, variables
+from objstore.authz.policy.wildcards import VariableLookup, matches, resolved, variables
 from objstore.core.errors import BadRequest
 
-Facts = Callable[[str], Sequence[str]]
+ConditionLookup = Callable[[str], Sequence[str]]
 """Returns a request's values for a lower-case condition key. The result is empty if the request lacks the key."""
 
-JUDGED_HEADERS = frozenset(
+CONDITION_HEADERS = frozenset(
     key.removeprefix("s3:") for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if key.startswith("s3:x-amz-")
 )
 """Request headers that are condition keys as well: x-amz-acl is s3:x-amz-acl."""
-JUDGED = frozenset(key for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if not key.startswith("s3:x-amz-")) - {
+VARIABLE_KEYS = frozenset(key for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if not key.startswith("s3:x-amz-")) - {
     REQUEST_TAG,
     EXISTING_TAG,
 }
@@ -59,7 +59,7 @@ class _Operator:
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class PolicyCondition:
     """One operator applied to one key. each is 'any' for ForAnyValue, 'all' for ForAllValues, and otherwise ''."""
 
     operator: _Operator
@@ -68,7 +68,7 @@ class Condition:
     each: str
     may_be_absent: bool
 
-    def holds(self, facts: Facts) -> bool:
+    def holds(self, facts: ConditionLookup) -> bool:
         values = facts(self.key)
         if self.operator is _NULL:
             return any(wanted != bool(values) for wanted in self.wanted)
@@ -77,7 +77,7 @@ class Condition:
         results = [self._is_met(value, facts) for value in values]
         return all(results) if self.each == "all" else any(results)
 
-    def _is_met(self, value: str, facts: Facts) -> bool:
+    def _is_met(self, value: str, facts: ConditionLookup) -> bool:
         wanted: Sequence[Any] = self.wanted
         try:
             parsed = self.operator.parse(value)
@@ -99,7 +99,7 @@ class Condition:
         return not self.holds(lambda key: ())
 
 
-def single(facts: Facts) -> Fact:
+def single(facts: ConditionLookup) -> VariableLookup:
     """Adapts a lookup for policy variables, which resolve only if the key has exactly one value."""
 
     def fact(name: str) -> str | None:
@@ -109,7 +109,7 @@ def single(facts: Facts) -> Fact:
     return fact
 
 
-def read_conditions(content: object) -> tuple[Condition, ...]:
+def read_conditions(content: object) -> tuple[PolicyCondition, ...]:
     """Parses the Condition element of a statement. Raises BadRequest."""
     if not isinstance(content, Mapping):
         raise BadRequest("Condition must be an object.")
@@ -126,7 +126,7 @@ def _keys_of_operator(name: str, demands: object) -> Mapping[str, object]:
     return demands
 
 
-def _condition(name: str, key: str, values: object) -> Condition:
+def _condition(name: str, key: str, values: object) -> PolicyCondition:
     each, colon, bare = name.rpartition(":")
     quantifier = {"": "", "foranyvalue": "any", "forallvalues": "all"}.get(each.lower())
     lower = bare.lower()
@@ -151,37 +151,37 @@ def _condition(name: str, key: str, values: object) -> Condition:
             raise BadRequest(f"{text[:64]!r} is not a valid value for {name[:64]}.") from None
         if operator.takes_variables:
             check_variables(text)
-    return Condition(operator, known, tuple(wanted), quantifier, may_be_absent)
+    return PolicyCondition(operator, known, tuple(wanted), quantifier, may_be_absent)
 
 
 def _check_key(known: str, shown: str) -> None:
     # An earlier release stored header keys without their prefix. Such a policy stays readable, but read_policy()
     # refuses a new one.
-    if not is_known(known) and known not in JUDGED_HEADERS:
+    if not is_known(known) and known not in CONDITION_HEADERS:
         raise BadRequest(f"Policy has an invalid or unsupported condition key: {shown[:64]}")
 
 
 def check_variables(text: str) -> None:
     """Raises BadRequest if the text uses a policy variable that no request has."""
     for name in variables(text):
-        if name not in JUDGED:
+        if name not in VARIABLE_KEYS:
             raise BadRequest(f"The policy variable {name[:64]!r} is not supported.")
 
 
 # Operators
 
 
-def _string(value: str, wanted: tuple[str, Fact]) -> bool:
+def _string(value: str, wanted: tuple[str, VariableLookup]) -> bool:
     return resolved(*wanted) == value
 
 
-def _string_ignoring_case(value: str, wanted: tuple[str, Fact]) -> bool:
+def _string_ignoring_case(value: str, wanted: tuple[str, VariableLookup]) -> bool:
     """Compares without regard to case. The value is already in lower case."""
     text = resolved(*wanted)
     return text is not None and text.lower() == value
 
 
-def _like(value: str, wanted: tuple[str, Fact]) -> bool:
+def _like(value: str, wanted: tuple[str, VariableLookup]) -> bool:
     return matches(wanted[0], value, wanted[1])
 
 

@@ -23,9 +23,9 @@ from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 from typing import Any
 
-from objstore.authz.policy.actions import OF_ACCOUNTS, OF_BUCKETS, OF_OBJECTS
+from objstore.authz.policy.actions import ACCOUNT_ACTIONS, BUCKET_ACTIONS, OBJECT_ACTIONS
 from objstore.authz.policy.condition_keys import applies_to, is_known
-from objstore.authz.policy.conditions import Condition, Facts, check_variables, read_conditions, single
+from objstore.authz.policy.conditions import ConditionLookup, PolicyCondition, check_variables, read_conditions, single
 from objstore.authz.policy.wildcards import matches
 from objstore.core.errors import BadRequest
 
@@ -38,7 +38,7 @@ _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-
 _ROLE_ARN = re.compile(r":(?:assumed-)?role/")
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
 _ANY_PRINCIPAL = "*"
-_ACTIONS = OF_OBJECTS | OF_BUCKETS | OF_ACCOUNTS
+_ACTIONS = OBJECT_ACTIONS | BUCKET_ACTIONS | ACCOUNT_ACTIONS
 _OTHER_PRINCIPAL_TYPES = ("Service", "Federated")
 """AWS's services and identity providers. No caller here is one of them."""
 _NOT_IN_A_NAME = re.compile(r"\A\.|[,\s]|\$\{")
@@ -59,7 +59,7 @@ ANONYMOUS = "anonymous"
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class PolicyRequest:
     """The request that a policy evaluates.
 
     names: The caller's account and user (`account:user`). An anonymous client has no names.
@@ -71,7 +71,7 @@ class Asked:
     names: frozenset[str]
     action: str
     resource: str
-    facts: Facts
+    facts: ConditionLookup
     is_administrator: Callable[[], bool] = lambda: False
 
 
@@ -84,7 +84,7 @@ class _Patterns:
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class PolicyStatement:
     """One statement of a policy.
 
     name: Its Sid, or else its position in the policy.
@@ -100,10 +100,10 @@ class Statement:
     is_for_others: bool
     actions: _Patterns
     resources: _Patterns
-    conditions: tuple[Condition, ...]
+    conditions: tuple[PolicyCondition, ...]
     unmatched: tuple[str, ...] = ()
 
-    def fits(self, asked: Asked) -> bool:
+    def fits(self, asked: PolicyRequest) -> bool:
         if not self._applies_to_caller(asked):
             return False
         action = asked.action.lower()
@@ -115,7 +115,7 @@ class Statement:
             each.holds(asked.facts) for each in self.conditions
         )
 
-    def _applies_to_caller(self, request: Asked) -> bool:
+    def _applies_to_caller(self, request: PolicyRequest) -> bool:
         if _ANY_PRINCIPAL in self.principals:
             return not self.is_for_others
         named = self.principals & request.names
@@ -137,15 +137,15 @@ class Statement:
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
-    statements: tuple[Statement, ...]
+class AccessPolicy:
+    statements: tuple[PolicyStatement, ...]
 
-    def verdict(self, asked: Asked) -> bool | None:
+    def verdict(self, asked: PolicyRequest) -> bool | None:
         """Returns True if the policy allows the request, False if it denies it, and None if no statement applies."""
         decisive = self.decisive(asked)
         return None if decisive is None else decisive.allows
 
-    def decisive(self, asked: Asked) -> Statement | None:
+    def decisive(self, asked: PolicyRequest) -> PolicyStatement | None:
         """Returns the first applicable Deny, or else the first applicable Allow, or else None."""
         found = None
         for each in self.statements:
@@ -164,12 +164,14 @@ class Policy:
 
 
 _ANYTHING = _Patterns(("*",), is_inverted=False)
-UNREADABLE = Policy((Statement("cannot be read", False, frozenset({_ANY_PRINCIPAL}), False, _ANYTHING, _ANYTHING, ()),))
+UNREADABLE = AccessPolicy(
+    (PolicyStatement("cannot be read", False, frozenset({_ANY_PRINCIPAL}), False, _ANYTHING, _ANYTHING, ()),)
+)
 """The substitute for a stored policy that cannot be parsed. It denies everything, since the original might."""
 
 
 @lru_cache(maxsize=256)
-def stored_policy(text: str, bucket: str) -> Policy:
+def stored_policy(text: str, bucket: str) -> AccessPolicy:
     """Parses a stored bucket policy. It may have statements without effect, which earlier releases accepted."""
     try:
         return _read(text, bucket)
@@ -178,24 +180,24 @@ def stored_policy(text: str, bucket: str) -> Policy:
 
 
 @lru_cache(maxsize=256)
-def stored_session_policy(text: str) -> Policy:
+def stored_session_policy(text: str) -> AccessPolicy:
     try:
         return _read(text, None)
     except BadRequest:
         return UNREADABLE
 
 
-def read_policy(text: str, bucket: str) -> Policy:
+def read_policy(text: str, bucket: str) -> AccessPolicy:
     """Parses and validates a new bucket policy. Raises BadRequest with an explanation."""
     return _effective(_read(text, bucket))
 
 
-def read_session_policy(text: str) -> Policy:
+def read_session_policy(text: str) -> AccessPolicy:
     """Parses and validates a new session policy for temporary credentials. Raises BadRequest."""
     return _effective(_read(text, None))
 
 
-def _read(text: str, bucket: str | None) -> Policy:
+def _read(text: str, bucket: str | None) -> AccessPolicy:
     """Parses a policy. bucket is None for a session policy. Raises BadRequest."""
     try:
         content = json.loads(text, object_pairs_hook=_unique_keys)
@@ -215,7 +217,7 @@ def _read(text: str, bucket: str | None) -> Policy:
     found: list[Any] = statements if isinstance(statements, list) else [statements]
     if not found or not all(isinstance(each, dict) for each in found):
         raise BadRequest("Missing required field Statement")
-    return Policy(tuple(_statement(each, number, bucket) for number, each in enumerate(found, 1)))
+    return AccessPolicy(tuple(_statement(each, number, bucket) for number, each in enumerate(found, 1)))
 
 
 def _syntax_problem(error: json.JSONDecodeError) -> str:
@@ -229,7 +231,7 @@ def _syntax_problem(error: json.JSONDecodeError) -> str:
     return f"{error.msg.removesuffix(' at')} at line {error.lineno}, column {error.colno}"
 
 
-def _effective(policy: Policy) -> Policy:
+def _effective(policy: AccessPolicy) -> AccessPolicy:
     """Returns the policy. Raises BadRequest if a part of it can never apply here, because its author relies on it."""
     for statement in policy.statements:
         if statement.unmatched:
@@ -244,12 +246,12 @@ def _effective(policy: Policy) -> Policy:
     return policy
 
 
-def _has_action(statement: Statement, action: str) -> bool:
+def _has_action(statement: PolicyStatement, action: str) -> bool:
     lower = action.lower()
     return any(matches(pattern, lower) for pattern in statement.actions.patterns) != statement.actions.is_inverted
 
 
-def _check_condition(statement: Statement, condition: Condition, actions: Sequence[str]) -> None:
+def _check_condition(statement: PolicyStatement, condition: PolicyCondition, actions: Sequence[str]) -> None:
     """Raises BadRequest for an invalid condition, or one that keeps a Deny from ever applying to its actions."""
     key = condition.key[:64]
     if not is_known(condition.key):
@@ -281,7 +283,7 @@ def _check_names(content: Mapping[str, object], known: frozenset[str]) -> None:
         raise BadRequest(f"Unknown field {unknown[0][:64]}")
 
 
-def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> Statement:
+def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> PolicyStatement:
     sid = content.get("Sid")
     _check_names(content, _STATEMENT_FIELDS if bucket is None else _STATEMENT_FIELDS | _PRINCIPAL_FIELDS)
     effect = content.get("Effect")
@@ -295,7 +297,7 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
     principals, unmatched = _principals(
         content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _ANY_PRINCIPAL
     )
-    statement = Statement(
+    statement = PolicyStatement(
         sid if isinstance(sid, str) and sid else f"statement {number}",
         effect == "Allow",
         principals,
@@ -305,7 +307,7 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> S
         read_conditions(content.get("Condition", {})),
         unmatched,
     )
-    _check_actions(statement, OF_ACCOUNTS if bucket is None else frozenset())
+    _check_actions(statement, ACCOUNT_ACTIONS if bucket is None else frozenset())
     return statement
 
 
@@ -383,18 +385,18 @@ def _resource(arn: str, bucket: str | None, choice: _Patterns) -> str:
     return pattern
 
 
-def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
+def _check_actions(statement: PolicyStatement, of_accounts: frozenset[str]) -> None:
     """Raises BadRequest for an action that is unknown or applies to none of the statement's resources.
 
     Such a statement would have no effect, although its author relies on it.
     of_accounts: The account-level actions that this kind of policy may use.
     """
-    known = usable = OF_OBJECTS | OF_BUCKETS | of_accounts
+    known = usable = OBJECT_ACTIONS | BUCKET_ACTIONS | of_accounts
     if not (statement.actions.is_inverted or statement.resources.is_inverted):
         resources = statement.resources.patterns
         usable = frozenset().union(
-            OF_OBJECTS if any("/" in each or each.endswith("*") for each in resources) else (),
-            OF_BUCKETS if any("/" not in each for each in resources) else (),
+            OBJECT_ACTIONS if any("/" in each or each.endswith("*") for each in resources) else (),
+            BUCKET_ACTIONS if any("/" not in each for each in resources) else (),
             of_accounts if "*" in resources else (),
         )
     for pattern in dict.fromkeys(statement.actions.patterns):
@@ -405,7 +407,7 @@ def _check_actions(statement: Statement, of_accounts: frozenset[str]) -> None:
         raise BadRequest(f"Policy has invalid action: {pattern[:64]}")
 
 
-def _is_narrow(condition: Condition) -> bool:
+def _is_narrow(condition: PolicyCondition) -> bool:
     """Returns whether a condition admits only a fixed set of callers."""
     if not condition.fixes_value:
         return False

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import NamedTuple
 
-Fact = Callable[[str], str | None]
+VariableLookup = Callable[[str], str | None]
 """Returns the value of a variable, given its lower-case name, or None if the request has none."""
 
 RESOLVED_CHARACTERS_MAX = 65536
@@ -49,7 +49,7 @@ def variables(pattern: str) -> frozenset[str]:
     )
 
 
-def matches(pattern: str, text: str, fact: Fact | None = None) -> bool:
+def matches(pattern: str, text: str, fact: VariableLookup | None = None) -> bool:
     """Returns whether the whole text matches. A pattern with a variable that has no value matches nothing.
 
     fact: Resolves variables. If it is None, `${` is literal text.
@@ -66,7 +66,7 @@ def matches(pattern: str, text: str, fact: Fact | None = None) -> bool:
     return runs is not None and _runs_match(runs, text)
 
 
-def resolved(text: str, fact: Fact) -> str | None:
+def resolved(text: str, fact: VariableLookup) -> str | None:
     """Returns the text with its variables replaced, or None if one has no value or the result is over the limit."""
     if "${" not in text:
         return text
@@ -84,7 +84,7 @@ def _cached_runs(pattern: str) -> tuple[_Run, ...] | None:
     return _runs(pattern, None)
 
 
-def _runs(pattern: str, fact: Fact | None) -> tuple[_Run, ...] | None:
+def _runs(pattern: str, fact: VariableLookup | None) -> tuple[_Run, ...] | None:
     """Splits a pattern into runs. Returns None if a variable has no value."""
     runs: list[_Run] = []
     literals: list[tuple[int, str]] = []
@@ -107,7 +107,7 @@ def _runs(pattern: str, fact: Fact | None) -> tuple[_Run, ...] | None:
     return (*runs, _Run(length, tuple(literals)))
 
 
-def _value(part: str, fact: Fact) -> str | None:
+def _value(part: str, fact: VariableLookup) -> str | None:
     return _VERBATIM.get(part) or fact(part[2:-1].strip().lower())
 
 

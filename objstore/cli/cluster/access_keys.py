@@ -7,7 +7,7 @@ import argparse
 import json
 import time
 
-from objstore.admin.users.operations import AnyUsers, access_key_facts
+from objstore.admin.users.operations import AnyUsers, access_key_to_json
 from objstore.admin.users.user_file import parse_name
 from objstore.cli.expiry import expiry
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
@@ -27,22 +27,24 @@ def run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> i
         terminal.say(users.secret(arguments.user))
         return OK
     if arguments.action == "revoke-key":
-        return say_missed(users.revoke_access_key(arguments.user), terminal)
+        return report_missed_nodes(users.revoke_access_key(arguments.user), terminal)
     return _add(users, arguments, terminal)
 
 
-def say_missed(missed: list[str], terminal: Terminal) -> int:
+def report_missed_nodes(missed: list[str], terminal: Terminal) -> int:
     """Prints the messages about nodes that did not receive a change, and returns the exit code."""
     for line in missed:
-        terminal.complain(line)
+        terminal.report_problem(line)
     return FAILED if missed else OK
 
 
-def check_seen(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, *, is_given: bool = False) -> None:
+def require_visible_output(
+    arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, *, is_given: bool = False
+) -> None:
     """Raises CommandError if a secret that is about to be generated could neither be shown now nor be retrieved
     later."""
     is_shown = arguments.secrets or (terminal.shows_secrets and not arguments.json)
-    if not (users.tells_keys or is_given or is_shown):
+    if not (users.can_reveal_keys or is_given or is_shown):
         raise CommandError(
             "nothing was changed: the output is not a terminal, so the new secret would not be shown; add "
             "--secrets to print it",
@@ -51,7 +53,7 @@ def check_seen(arguments: argparse.Namespace, terminal: Terminal, users: AnyUser
 
 
 def _add(users: AnyUsers, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    check_seen(arguments, terminal, users)
+    require_visible_output(arguments, terminal, users)
     identity = ":".join(parse_name(arguments.user))
     try:
         until_s = expiry(arguments.expires, time.time()) if arguments.expires else None
@@ -63,19 +65,19 @@ def _add(users: AnyUsers, arguments: argparse.Namespace, terminal: Terminal) -> 
         raise CommandError(f"--name: {error}", code=USAGE) from None
     if arguments.json:
         secret = {"secret": pair.secret} if arguments.secrets else {}
-        terminal.say(json.dumps(access_key_facts(pair) | secret, indent=2))
+        terminal.say(json.dumps(access_key_to_json(pair) | secret, indent=2))
     elif terminal.shows_secrets or arguments.secrets:
         terminal.say(f"{identity}: access key {pair.id}, secret key {pair.secret}")
     else:
         command = f"objstore user secret {users.where} {pair.id}"
         terminal.say(f"{identity}: access key {pair.id}; show its secret with: {command}")
-    return say_missed(missed, terminal)
+    return report_missed_nodes(missed, terminal)
 
 
 def _list(known: list[KeyPair], arguments: argparse.Namespace, terminal: Terminal) -> int:
     pairs = [pair for pair in known if arguments.user in (None, pair.identity)]
     if arguments.json:
-        terminal.say(json.dumps([access_key_facts(pair) for pair in pairs], indent=2))
+        terminal.say(json.dumps([access_key_to_json(pair) for pair in pairs], indent=2))
         return OK
     for pair in pairs:
         expired = "" if pair.is_valid(time.time()) else " (expired)"

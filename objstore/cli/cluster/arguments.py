@@ -10,7 +10,7 @@ import re
 from pathlib import Path
 
 from objstore.admin import supervisor
-from objstore.admin.supervisor import NotDone
+from objstore.admin.supervisor import SupervisorRequestFailed
 from objstore.cli.terminal import FAILED, USAGE, CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime.process import control
@@ -65,13 +65,13 @@ def directory_of(arguments: argparse.Namespace) -> ClusterDirectory:
     return ClusterDirectory(arguments.directory.expanduser().resolve())
 
 
-def shown_name(arguments: argparse.Namespace) -> str:
+def cluster_argument(arguments: argparse.Namespace) -> str:
     """Returns the argument with which a suggested command can name the same cluster."""
     is_directory = isinstance(arguments.directory, Path)
     return str(directory_of(arguments).root) if is_directory else arguments.directory
 
 
-def existing(arguments: argparse.Namespace) -> ClusterDirectory:
+def existing_directory(arguments: argparse.Namespace) -> ClusterDirectory:
     """Returns DIR. Raises CommandError if it is a console address or does not contain a cluster."""
     if not isinstance(arguments.directory, Path):
         raise CommandError(
@@ -93,5 +93,5 @@ def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> con
     """Returns the supervisor's response. Raises CommandError if it is not running or refuses the request."""
     try:
         return supervisor.ask_supervisor(directory, message)
-    except NotDone as error:
+    except SupervisorRequestFailed as error:
         raise CommandError(str(error), code=FAILED) from None

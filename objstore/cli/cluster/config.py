@@ -31,7 +31,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if path.is_dir() and directory.exists:
         lines, notes = all_problems(directory)
         for line in lines:
-            terminal.complain(line)
+            terminal.report_problem(line)
         for note in notes:
             terminal.say(f"note: {note}")
         if lines:

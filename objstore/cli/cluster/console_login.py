@@ -15,12 +15,12 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from objstore.admin.remote.client import Console, ConsoleError
-from objstore.admin.remote.errors import Refusal
-from objstore.cli.login import environment, of_openstack
+from objstore.admin.remote.client import ConsoleClient, ConsoleError
+from objstore.admin.remote.errors import ConsoleRefusal
+from objstore.cli.login import environment, openstack_login
 from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
-from objstore.client.connections import Trust
+from objstore.client.connections import TlsTrust
 from objstore.client.login import Login, PasswordV1
 
 _NO_CREDENTIALS = (
@@ -31,17 +31,17 @@ _NO_CREDENTIALS = (
 
 
 @contextmanager
-def console_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Console | None]:
+def console_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[ConsoleClient | None]:
     """Yields a client for the console, or None for a directory. Console and network errors become a CommandError."""
     if isinstance(arguments.directory, Path):
         yield None
         return
     environ = environment(terminal)
-    trust = Trust(arguments.cacert or environ.get("OS_CACERT", ""), arguments.insecure)
-    console = Console(arguments.directory, _login(arguments, environ, terminal), trust)
+    trust = TlsTrust(arguments.cacert or environ.get("OS_CACERT", ""), arguments.insecure)
+    console = ConsoleClient(arguments.directory, _login(arguments, environ, terminal), trust)
     try:
         yield console
-    except (ConsoleError, Refusal) as error:
+    except (ConsoleError, ConsoleRefusal) as error:
         raise CommandError(printable(str(error)), code=FAILED) from None
     finally:
         console.close()
@@ -53,13 +53,13 @@ def _login(arguments: argparse.Namespace, environ: Mapping[str, str], terminal: 
     if user:
         key = environ.get("ST_KEY", "") or _prompt_for_key(user, terminal)
         return lambda endpoint: PasswordV1(environ.get("ST_AUTH") or f"{endpoint}/auth/v1.0", user, key)
-    known = of_openstack(environ)
+    known = openstack_login(environ)
     if known is None:
         raise CommandError(*_NO_CREDENTIALS, code=USAGE)
     return lambda _: known
 
 
 def _prompt_for_key(user: str, terminal: Terminal) -> str:
-    if not terminal.can_ask:
+    if not terminal.is_interactive:
         raise CommandError(f"the key of {user} is missing: set ST_KEY", code=USAGE)
     return getpass.getpass(f"key of {user}: ")

@@ -6,7 +6,7 @@ import argparse
 
 from objstore.admin.drive_changes import WEIGHT_MAX, ChangeRequest
 from objstore.cli.cluster.arguments import add_cluster
-from objstore.cli.cluster.ring_changes import add_change_arguments, ask_for
+from objstore.cli.cluster.ring_changes import add_change_arguments, request_change
 from objstore.cli.terminal import USAGE, CommandError, Terminal
 
 EXAMPLE = """\
@@ -56,7 +56,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         weight=arguments.weight,
         zone=arguments.zone,
     )
-    return ask_for(request, arguments, terminal)
+    return request_change(request, arguments, terminal)
 
 
 def _check_usage(arguments: argparse.Namespace) -> None:

@@ -10,13 +10,13 @@ from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup import first_node
 from objstore.cluster.setup.drive_weights import WEIGHT_MAX
-from objstore.cluster.setup.drives import DriveError, found
+from objstore.cluster.setup.drives import DriveError, prepare_drives
 from objstore.cluster.setup.first_node import AGENT_PORT, FirstNode
 from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, initialise
 from objstore.cluster.state.members import MembersError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 _DEFAULT = InitPlan()
 EXAMPLE = """\
@@ -137,12 +137,12 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> int:
     ip = arguments.ip or _own_address()
     try:
-        drives = found(arguments.drives, Fs())
+        drives = prepare_drives(arguments.drives, Fs())
         node = FirstNode(arguments.zone, drives, ip, arguments.agent_port, weight=arguments.weight)
         _, token = first_node.initialise(directory, _plan(arguments, arguments.bind or ip), node, Fs())
     except (InitError, DriveError, MembersError) as error:
         raise CommandError(str(error)) from None
-    address = shown((ip, arguments.agent_port))
+    address = format_address((ip, arguments.agent_port))
     terminal.say(f"{directory.root}: created the first node of a cluster, n1 in zone {arguments.zone}")
     terminal.say("start it, then run join on the next machine (the token is valid for one use within an hour):")
     terminal.say(f"  objstore up {directory.root}")

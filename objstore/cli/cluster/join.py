@@ -112,7 +112,7 @@ def _plan(arguments: argparse.Namespace) -> JoinPlan:
         host=host.removeprefix("[").removesuffix("]"),
         port=int(port),
         zone=arguments.zone,
-        drives=drive_finder.found(arguments.drives, Fs()),
+        drives=drive_finder.prepare_drives(arguments.drives, Fs()),
         ip=arguments.ip,
         name=arguments.name,
         agent_port=arguments.agent_port,

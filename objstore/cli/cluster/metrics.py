@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from objstore.cli.cluster.arguments import existing
+from objstore.cli.cluster.arguments import existing_directory
 from objstore.cli.endpoint import endpoint
 from objstore.cli.recon.hosts import hosts
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
@@ -49,7 +49,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         etc = arguments.conf.expanduser().resolve()
         proxy_conf = etc / "proxy-server.conf"
     else:
-        directory = existing(arguments)
+        directory = existing_directory(arguments)
         etc, proxy_conf = directory.etc, directory.proxy_conf
     token = metrics_token(load_cluster(etc).secrets)
     proxies = [endpoint(read_server(proxy_conf, "proxy-server", PROXY_NODE))] if proxy_conf.exists() else []

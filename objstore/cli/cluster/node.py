@@ -7,7 +7,7 @@ import argparse
 from objstore.admin.drive_changes import ChangeRequest
 from objstore.admin.nodes import AnyNodes, JoinToken
 from objstore.cli.cluster.arguments import add_cluster
-from objstore.cli.cluster.ring_changes import add_change_arguments, ask_for, nodes_of
+from objstore.cli.cluster.ring_changes import add_change_arguments, nodes_of, request_change
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 
 EXAMPLE = """\
@@ -52,7 +52,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(f"objstore node {arguments.action} needs NODE", code=USAGE)
     if arguments.action in ("drain", "remove"):
         request = ChangeRequest(f"{arguments.action}-node", arguments.node, is_lost=arguments.lost)
-        return ask_for(request, arguments, terminal)
+        return request_change(request, arguments, terminal)
     with nodes_of(arguments, terminal) as nodes:
         return _do(nodes, arguments, terminal)
 

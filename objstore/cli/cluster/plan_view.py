@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from objstore.admin.drive_changes import drives_of
 from objstore.cli.cluster.status import table
-from objstore.cli.recon.numbers import bytes_shown
+from objstore.cli.recon.numbers import format_bytes
 from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.cluster.rebalance.plan import ChangePlan, RingMoves
 
@@ -46,7 +46,7 @@ def _ring_row(ring: RingMoves) -> dict[str, object]:
     return {
         "ring": ring.ring,
         "partitions": str(ring.moves),
-        "bytes": "unknown" if ring.partition_bytes is None else bytes_shown(ring.bytes, True),
+        "bytes": "unknown" if ring.partition_bytes is None else format_bytes(ring.bytes, True),
         "now": str(ring.steps[0].moves),
         "later": str(ring.moves - ring.steps[0].moves) + (" or more" if ring.is_more else ""),
     }
@@ -58,7 +58,7 @@ def _drive_rows(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[dict
             "drive": drive.name,
             "gains": str(drive.gains),
             "loses": str(drive.gives),
-            "bytes": bytes_shown(drive.bytes, True),
+            "bytes": format_bytes(drive.bytes, True),
         }
         for drive in drives_of(plan, nodes)
     ]
@@ -66,11 +66,11 @@ def _drive_rows(plan: ChangePlan, nodes: Mapping[str, NodeAddress]) -> list[dict
 
 def _totals(plan: ChangePlan) -> str:
     more = " or more" if plan.is_more else ""
-    return f"total: {plan.moves} partition replicas{more}, {bytes_shown(plan.bytes, True)}"
+    return f"total: {plan.moves} partition replicas{more}, {format_bytes(plan.bytes, True)}"
 
 
 def _copying(plan: ChangePlan, rate: float) -> str:
-    return f"; about {waiting_text(round(plan.copying_s(rate)))} of copying at {rate / 1e6:g} MB/s per drive"
+    return f"; about {format_wait(round(plan.copying_s(rate)))} of copying at {rate / 1e6:g} MB/s per drive"
 
 
 def _steps(plan: ChangePlan) -> str:
@@ -78,11 +78,11 @@ def _steps(plan: ChangePlan) -> str:
     if plan.next_s is None:
         return text + "one step"
     more = " or more" if plan.is_more else ""
-    by_hand = f"can be started manually in {waiting_text(plan.next_s)}"
+    by_hand = f"can be started manually in {format_wait(plan.next_s)}"
     return text + f"step 1 of {plan.step_count}{more}; the next starts when replication has finished ({by_hand})"
 
 
-def waiting_text(seconds: int) -> str:
+def format_wait(seconds: int) -> str:
     """Formats a duration, as in "2 h 5 min", "5 min" or "30 s"."""
     hours, minutes = seconds // 3600, seconds // 60 % 60
     if hours:

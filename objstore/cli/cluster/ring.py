@@ -11,17 +11,24 @@ from objstore.admin import journal
 from objstore.admin.drive_changes import ChangeRequest
 from objstore.admin.remote.reports import remote_ring_status
 from objstore.admin.reports.ring_report import ring_status
-from objstore.admin.rings import Rings
-from objstore.cli.cluster.arguments import add_cluster, existing, shown_name
+from objstore.admin.rings import RingAdmin
+from objstore.cli.cluster.arguments import add_cluster, cluster_argument, existing_directory
 from objstore.cli.cluster.console_login import console_of
-from objstore.cli.cluster.plan_view import waiting_text
-from objstore.cli.cluster.ring_changes import add_change_arguments, carry_out, change_of, is_wanted, nodes_of, said
+from objstore.cli.cluster.plan_view import format_wait
+from objstore.cli.cluster.ring_changes import (
+    add_change_arguments,
+    as_command_errors,
+    change_of,
+    confirm_change,
+    execute_change,
+    nodes_of,
+)
 from objstore.cli.cluster.status import table
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
-from objstore.cluster.agent.client import HolderClient
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.agent.client import CoordinatorClient
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.steps import RELEASING
-from objstore.cluster.state.node_state import ClusterFacts, NodeFact, differing
+from objstore.cluster.state.node_state import ClusterView, ObservedNode, differing
 from objstore.ring.reload import CHECK_INTERVAL_S
 
 EXAMPLE = """\
@@ -55,8 +62,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.action in _LOCAL_ACTIONS:
-        rings = Rings(existing(arguments))
-        with said():
+        rings = RingAdmin(existing_directory(arguments))
+        with as_command_errors():
             return _LOCAL_ACTIONS[arguments.action](rings, arguments, terminal)
     if arguments.action == "status":
         return _status(arguments, terminal)
@@ -66,9 +73,11 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _status(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where = shown_name(arguments)
-    with console_of(arguments, terminal) as console, said():
-        found = ring_status(Rings(existing(arguments))) if console is None else remote_ring_status(console)
+    where = cluster_argument(arguments)
+    with console_of(arguments, terminal) as console, as_command_errors():
+        found = (
+            ring_status(RingAdmin(existing_directory(arguments))) if console is None else remote_ring_status(console)
+        )
     if arguments.json:
         terminal.say(json.dumps(found, indent=2))
     else:
@@ -96,7 +105,7 @@ def _show(found: Mapping[str, Any], where: str, terminal: Terminal) -> None:
 def _next_step(where: str, facts: Sequence[Mapping[str, Any]]) -> str:
     # Only the builders record how long partitions must wait, and they may be on another node.
     is_known = all(fact["waiting"] is not None for fact in facts)
-    when = f"; possible in {waiting_text(max(fact['wait_s'] for fact in facts))}" if is_known else ""
+    when = f"; possible in {format_wait(max(fact['wait_s'] for fact in facts))}" if is_known else ""
     return f"drained drives still have partitions to move{when}: objstore ring continue {where}"
 
 
@@ -130,7 +139,7 @@ def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
     with change_of(ChangeRequest("continue"), arguments, terminal) as change:
         plan = change.plan().plan
         if plan.refusals or plan.moves or plan.released:
-            return carry_out(change, arguments, terminal)
+            return execute_change(change, arguments, terminal)
     if arguments.json:
         terminal.say(json.dumps({"applied": False, "plan": plan.to_json()}, indent=2))
     else:
@@ -139,8 +148,8 @@ def _continue(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _pause(arguments: argparse.Namespace, terminal: Terminal, *, is_paused: bool) -> int:
-    where = shown_name(arguments)
-    with nodes_of(arguments, terminal) as nodes, said(f"objstore ring status {where}"):
+    where = cluster_argument(arguments)
+    with nodes_of(arguments, terminal) as nodes, as_command_errors(f"objstore ring status {where}"):
         nodes.pause(is_paused=is_paused)
     if is_paused:
         terminal.say(f"further steps are paused; resume them with: objstore ring resume {where}")
@@ -149,12 +158,12 @@ def _pause(arguments: argparse.Namespace, terminal: Terminal, *, is_paused: bool
     return OK
 
 
-def _push(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _push(rings: RingAdmin, arguments: argparse.Namespace, terminal: Terminal) -> int:
     """Adopts manual edits to the rings. A single-machine cluster needs no distribution afterwards."""
     if rings.client is not None:
         return _push_to_nodes(rings, rings.client, arguments, terminal)
-    with said():
-        found = Holder(rings.directory.etc).rings()
+    with as_command_errors():
+        found = RingCoordinator(rings.directory.etc).rings()
     _note(rings, terminal, "push")
     if arguments.json:
         digests = {name: digest for name, (digest, _) in found.files.items()}
@@ -167,17 +176,19 @@ def _push(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> in
     return OK
 
 
-def _note(rings: Rings, terminal: Terminal, *words: str) -> None:
-    journal.note(rings.directory, journal.who_runs_this(terminal.environ), "ring", *words)
+def _note(rings: RingAdmin, terminal: Terminal, *words: str) -> None:
+    journal.note(rings.directory, journal.current_author(terminal.environ), "ring", *words)
 
 
-def _push_to_nodes(rings: Rings, client: HolderClient, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _push_to_nodes(
+    rings: RingAdmin, client: CoordinatorClient, arguments: argparse.Namespace, terminal: Terminal
+) -> int:
     """Has the ring coordinator send its rings to all nodes, and fails if a node has different rings afterwards.
 
     Manually installed rings are replaced only after confirmation. Raises CommandError if the coordinator's own rings
     were installed manually.
     """
-    with said():
+    with as_command_errors():
         facts = client.push(is_forced=False)
     replaced = [
         f"{node.name}: {', '.join(names)}" for node in facts.nodes if (names := _manually_installed(node, facts))
@@ -196,20 +207,20 @@ def _push_to_nodes(rings: Rings, client: HolderClient, arguments: argparse.Names
                 "--json cannot prompt for confirmation: add --yes to apply the change, or --plan to preview it",
                 code=USAGE,
             )
-        if not is_wanted(arguments, terminal):
+        if not confirm_change(arguments, terminal):
             return FAILED
-        with said():
+        with as_command_errors():
             facts = client.push(is_forced=True)
     _note(rings, terminal, "push")
     return _print_push_result(facts, arguments.json, terminal)
 
 
-def _manually_installed(node: NodeFact, facts: ClusterFacts) -> list[str]:
+def _manually_installed(node: ObservedNode, facts: ClusterView) -> list[str]:
     """Returns the names of the rings that were installed manually on a node and differ from the ring coordinator's."""
     return [name for name in node.rings.foreign if node.rings.digests.get(name) != facts.digests.get(name)]
 
 
-def _print_push_result(facts: ClusterFacts, as_json: bool, terminal: Terminal) -> int:
+def _print_push_result(facts: ClusterView, as_json: bool, terminal: Terminal) -> int:
     behind = {name for name, _ in differing(facts)} | {node.name for node in facts.nodes if node.problem}
     if as_json:
         terminal.say(json.dumps(facts.to_json(), indent=2))
@@ -222,7 +233,7 @@ def _print_push_result(facts: ClusterFacts, as_json: bool, terminal: Terminal) -
     return FAILED if behind or facts.foreign else OK
 
 
-def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _rebuild(rings: RingAdmin, arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not rings.has_builders:
         raise CommandError(
             "another node is the ring coordinator; if that node is lost, run: objstore node holder "
@@ -230,15 +241,15 @@ def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) ->
         )
     question = "Recreate the builders from the ring files? Existing builders are saved in backups/."
     if not arguments.yes:
-        if not terminal.can_ask:
+        if not terminal.is_interactive:
             raise CommandError(
                 "nothing was changed: add --yes to recreate the builders from the ring files", code=USAGE
             )
         if not terminal.confirm(question):
             terminal.say("nothing was changed")
             return FAILED
-    with said(f"objstore ring status {rings.directory.root}"):
-        found = Holder(rings.directory.etc).rebuild_from_rings(arguments.min_part_hours)
+    with as_command_errors(f"objstore ring status {rings.directory.root}"):
+        found = RingCoordinator(rings.directory.etc).rebuild_from_rings(arguments.min_part_hours)
     _note(rings, terminal, "rebuild")
     if arguments.json:
         terminal.say(json.dumps({"version": found.version}, indent=2))
@@ -250,7 +261,7 @@ def _rebuild(rings: Rings, arguments: argparse.Namespace, terminal: Terminal) ->
     return OK
 
 
-_LOCAL_ACTIONS: Mapping[str, Callable[[Rings, argparse.Namespace, Terminal], int]] = {
+_LOCAL_ACTIONS: Mapping[str, Callable[[RingAdmin, argparse.Namespace, Terminal], int]] = {
     "push": _push,
     "rebuild": _rebuild,
 }

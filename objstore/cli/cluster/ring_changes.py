@@ -12,12 +12,12 @@ from pathlib import Path
 
 from objstore.admin import drive_changes
 from objstore.admin.drive_changes import ChangeRequest, WrongZone
-from objstore.admin.journal import who_runs_this
-from objstore.admin.nodes import AnyNodes, Nodes, OneMachine
-from objstore.admin.planned import AnyChange, LocalChange, Planned, RemoteChange
+from objstore.admin.journal import current_author
+from objstore.admin.nodes import AnyNodes, LocalNodes, SingleHostCluster
+from objstore.admin.planned import AnyChange, LocalChange, PlannedChange, RemoteChange
 from objstore.admin.remote.nodes import RemoteNodes
-from objstore.admin.rings import Rings, UnknownNode
-from objstore.cli.cluster.arguments import existing
+from objstore.admin.rings import RingAdmin, UnknownNode
+from objstore.cli.cluster.arguments import existing_directory
 from objstore.cli.cluster.console_login import console_of
 from objstore.cli.cluster.plan_view import plan_lines
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
@@ -52,37 +52,37 @@ def _rate(text: str) -> float:
     return value
 
 
-def ask_for(request: ChangeRequest, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def request_change(request: ChangeRequest, arguments: argparse.Namespace, terminal: Terminal) -> int:
     """Plans a change, shows it, prompts for confirmation and applies it.
 
     Returns the exit code or raises CommandError.
     """
     with change_of(request, arguments, terminal) as change:
-        return carry_out(change, arguments, terminal)
+        return execute_change(change, arguments, terminal)
 
 
 @contextmanager
 def change_of(request: ChangeRequest, arguments: argparse.Namespace, terminal: Terminal) -> Iterator[AnyChange]:
-    with console_of(arguments, terminal) as console, said():
+    with console_of(arguments, terminal) as console, as_command_errors():
         if console is not None:
             yield RemoteChange(console, request)
             return
-        rings = Rings(existing(arguments))
+        rings = RingAdmin(existing_directory(arguments))
         request = replace(request, drive=_name(request.drive, rings, request), by=_name(request.by, rings, request))
-        yield LocalChange(rings, drive_changes.wanted(rings, request), who_runs_this(terminal.environ))
+        yield LocalChange(rings, drive_changes.resolve_change(rings, request), current_author(terminal.environ))
 
 
 @contextmanager
 def nodes_of(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[AnyNodes]:
     """Yields the node operations of the cluster that the arguments name."""
-    with console_of(arguments, terminal) as console, said():
+    with console_of(arguments, terminal) as console, as_command_errors():
         if console is not None:
             yield RemoteNodes(console)
         else:
-            yield Nodes(existing(arguments), who_runs_this(terminal.environ))
+            yield LocalNodes(existing_directory(arguments), current_author(terminal.environ))
 
 
-def _name(text: str, rings: Rings, request: ChangeRequest) -> str:
+def _name(text: str, rings: RingAdmin, request: ChangeRequest) -> str:
     """Returns a drive's name, given either the name or the path of its directory."""
     if "/" not in text:
         return text
@@ -93,7 +93,7 @@ def _name(text: str, rings: Rings, request: ChangeRequest) -> str:
     return path.name
 
 
-def carry_out(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def execute_change(change: AnyChange, arguments: argparse.Namespace, terminal: Terminal) -> int:
     """Does the same as request_change() for a change that is already resolved."""
     if arguments.json and not (arguments.yes or arguments.plan):
         raise CommandError(
@@ -114,7 +114,7 @@ def _attempt_change(change: AnyChange, arguments: argparse.Namespace, terminal: 
     Raises VersionConflict if the rings changed after planning, for example because the next step of another change
     started automatically. Raises CommandError for all other errors.
     """
-    with said():
+    with as_command_errors():
         planned = change.plan()
     plan = planned.plan
     if not arguments.json:
@@ -124,21 +124,21 @@ def _attempt_change(change: AnyChange, arguments: argparse.Namespace, terminal: 
         if arguments.json:
             terminal.say(json.dumps({"applied": False, "plan": plan.to_json()}, indent=2))
         return FAILED if plan.refusals else OK
-    if not is_wanted(arguments, terminal):
+    if not confirm_change(arguments, terminal):
         return FAILED
-    with said():
+    with as_command_errors():
         change.prepare()
-    with said(f"objstore ring status {change.where}", reports_conflict=False):
+    with as_command_errors(f"objstore ring status {change.where}", reports_conflict=False):
         version = change.apply(plan.version)
     _print_done(change, planned, version, arguments.json, terminal)
     return OK
 
 
-def is_wanted(arguments: argparse.Namespace, terminal: Terminal) -> bool:
+def confirm_change(arguments: argparse.Namespace, terminal: Terminal) -> bool:
     """Returns whether the operator confirms the plan. Raises CommandError if there is no terminal to prompt on."""
     if arguments.yes:
         return True
-    if not terminal.can_ask:
+    if not terminal.is_interactive:
         raise CommandError(
             "nothing was changed: cannot prompt without a terminal; add --yes to apply the change", code=USAGE
         )
@@ -148,7 +148,7 @@ def is_wanted(arguments: argparse.Namespace, terminal: Terminal) -> bool:
     return False
 
 
-def _print_done(change: AnyChange, planned: Planned, version: int, as_json: bool, terminal: Terminal) -> None:
+def _print_done(change: AnyChange, planned: PlannedChange, version: int, as_json: bool, terminal: Terminal) -> None:
     plan = planned.plan
     if as_json:
         terminal.say(json.dumps({"applied": True, "version": version, "plan": plan.to_json()}, indent=2))
@@ -163,7 +163,7 @@ def _print_done(change: AnyChange, planned: Planned, version: int, as_json: bool
 
 
 @contextmanager
-def said(look: str = "", *, reports_conflict: bool = True) -> Iterator[None]:
+def as_command_errors(look: str = "", *, reports_conflict: bool = True) -> Iterator[None]:
     """Converts errors from the ring coordinator to CommandError.
 
     look: For a change, the command that shows whether it was applied despite an error.
@@ -173,7 +173,7 @@ def said(look: str = "", *, reports_conflict: bool = True) -> Iterator[None]:
         yield
     except BrokenPipeError:
         raise  # The reader of our output has closed the pipe.
-    except (UnknownNode, OneMachine) as error:
+    except (UnknownNode, SingleHostCluster) as error:
         raise CommandError(str(error)) from None
     except WrongZone as error:
         raise CommandError(str(error), code=USAGE) from None

@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.reports.request_history import cluster_day, request_day
-from objstore.cli.cluster.arguments import add_cluster, ask_supervisor, existing
-from objstore.cli.recon.numbers import bytes_shown
+from objstore.cli.cluster.arguments import add_cluster, ask_supervisor, existing_directory
+from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import Reason, Verdict
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.status.report import status_json
 from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
@@ -33,7 +33,7 @@ example:
 Exit codes: 0 OK; 3 DEGRADED, which needs attention; 1 DATA AT RISK, or not running; 78 no cluster in DIR.
 """
 DEGRADED = 3
-EXIT_CODES = {Verdict.OK: OK, Verdict.DEGRADED: DEGRADED, Verdict.DATA_AT_RISK: FAILED}
+EXIT_CODES = {ClusterHealth.OK: OK, ClusterHealth.DEGRADED: DEGRADED, ClusterHealth.DATA_AT_RISK: FAILED}
 REASONS_SHOWN = 30
 WATCH_S = 2.0
 _CLEAR = "\x1b[H\x1b[2J"
@@ -65,7 +65,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class StatusSource:
     """The functions that fetch a cluster's status, locally or through a console. All of them raise CommandError.
 
     node: Returns status_json() for one directory.
@@ -79,10 +79,10 @@ class Source:
 
 
 @contextmanager
-def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Source]:
+def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[StatusSource]:
     if isinstance(arguments.directory, Path):
-        directory = existing(arguments)
-        yield Source(
+        directory = existing_directory(arguments)
+        yield StatusSource(
             partial(_node, directory), partial(_cluster, directory), partial(_day, directory, is_whole=arguments.all)
         )
         return
@@ -92,7 +92,7 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Sourc
 
     with console_of(arguments, terminal) as console:
         assert console is not None, "it is an address"
-        yield Source(
+        yield StatusSource(
             partial(remote_node_status, console),
             partial(remote_cluster_report, console),
             partial(remote_day, console, _HOUR_MINUTES),
@@ -120,10 +120,12 @@ def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mappi
     return day, [f"requests of {name} are not included: {problem}" for name, problem in problems.items()]
 
 
-def _print_status(source: Source, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _print_status(source: StatusSource, arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.requests:
         return _print_requests(source, terminal, arguments.json)
-    print_once = partial(look_at_all, source.cluster) if arguments.all else partial(look, source.node)
+    print_once = (
+        partial(print_cluster_status, source.cluster) if arguments.all else partial(print_node_status, source.node)
+    )
     if arguments.watch is None:
         return print_once(terminal, arguments.json)
     is_screen = terminal.stdout.isatty() and not arguments.json
@@ -136,10 +138,10 @@ def _print_status(source: Source, arguments: argparse.Namespace, terminal: Termi
     return watch(again, partial(time.sleep, arguments.watch))
 
 
-def _print_requests(source: Source, terminal: Terminal, as_json: bool) -> int:
+def _print_requests(source: StatusSource, terminal: Terminal, as_json: bool) -> int:
     day, notes = source.day()
     for note in notes:
-        terminal.complain(note)
+        terminal.report_problem(note)
     if as_json:
         terminal.say(json.dumps(day, indent=2))
         return OK
@@ -158,8 +160,8 @@ def _request_row(span: Mapping[str, Any]) -> dict[str, Any]:
         "5xx": str(span["failed"]),
         "p50": p50,
         "p99": p99,
-        "received": bytes_shown(span["received_bytes"], True),
-        "sent": bytes_shown(span["sent_bytes"], True),
+        "received": format_bytes(span["received_bytes"], True),
+        "sent": format_bytes(span["sent_bytes"], True),
     }
 
 
@@ -174,10 +176,12 @@ def watch(again: Callable[[], int], pause: Callable[[], None]) -> int:
         return code
 
 
-def look(node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2) -> int:
+def print_node_status(
+    node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2
+) -> int:
     """Prints the status of one directory's nodes and returns the exit code. `node` is StatusSource.node."""
     status = node()
-    worst = Verdict(status["verdict"])
+    worst = ClusterHealth(status["verdict"])
     if as_json:
         terminal.say(json.dumps(status, indent=indent))
         return EXIT_CODES[worst]
@@ -186,15 +190,15 @@ def look(node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: boo
         terminal.say(line)
     if status["daemons"]:
         terminal.say()
-        for line in table([shown(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
+        for line in table([format_daemon_row(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
             terminal.say(line)
     terminal.say()
-    for line in (*_consistency_lines(status), *verdict_lines(worst, reasons_of(status))):
+    for line in (*_consistency_lines(status), *health_lines(worst, reasons_of(status))):
         terminal.say(line)
     return EXIT_CODES[worst]
 
 
-def look_at_all(
+def print_cluster_status(
     cluster: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2
 ) -> int:
     """Prints the status of all nodes, as in the console, and returns the exit code.
@@ -202,21 +206,24 @@ def look_at_all(
     `cluster` is StatusSource.cluster.
     """
     found = cluster()
-    worst = Verdict(found["verdict"])
+    worst = ClusterHealth(found["verdict"])
     if as_json:
         terminal.say(json.dumps(found, indent=indent))
         return EXIT_CODES[worst]
     for line in table([_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]], _DRIVE_COLUMNS):
         terminal.say(line)
     terminal.say()
-    for line in (*_consistency_lines(found), *verdict_lines(worst, reasons_of(found))):
+    for line in (*_consistency_lines(found), *health_lines(worst, reasons_of(found))):
         terminal.say(line)
     return EXIT_CODES[worst]
 
 
-def reasons_of(found: Mapping[str, Any]) -> list[Reason]:
+def reasons_of(found: Mapping[str, Any]) -> list[HealthProblem]:
     """Parses the reasons in a JSON report."""
-    return [Reason(Verdict(each["severity"]), each["what"], each["node"], each["text"]) for each in found["reasons"]]
+    return [
+        HealthProblem(ClusterHealth(each["severity"]), each["what"], each["node"], each["text"])
+        for each in found["reasons"]
+    ]
 
 
 def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
@@ -226,15 +233,15 @@ def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
     return [f"  {text}" if index else f"Consistency is {text}" for index, text in enumerate(sentences)]
 
 
-def verdict_lines(worst: Verdict, found: Sequence[Reason]) -> list[str]:
+def health_lines(worst: ClusterHealth, found: Sequence[HealthProblem]) -> list[str]:
     """Returns the lines with the health and its first reasons.
 
     They are printed last, where the operator looks first.
     """
-    assurance = ". No data is known to be at risk." if worst is Verdict.DEGRADED else ""
+    assurance = ". No data is known to be at risk." if worst is ClusterHealth.DEGRADED else ""
     lines = [f"Health: {worst.value}{assurance}"]
     lines += [
-        f"  {'At risk' if reason.severity is Verdict.DATA_AT_RISK else 'Degraded'}: {reason.text}"
+        f"  {'At risk' if reason.severity is ClusterHealth.DATA_AT_RISK else 'Degraded'}: {reason.text}"
         for reason in found[:REASONS_SHOWN]
     ]
     if len(found) > REASONS_SHOWN:
@@ -249,7 +256,7 @@ def _seconds(text: str) -> float:
     return value
 
 
-def shown(row: Mapping[str, Any], now_s: float) -> dict[str, Any]:
+def format_daemon_row(row: Mapping[str, Any], now_s: float) -> dict[str, Any]:
     """Formats a daemon's row for display. A row from another release may lack some fields.
 
     last: How long ago the last pass began.
@@ -287,8 +294,8 @@ def _drive_row(node: Mapping[str, Any], drive: Mapping[str, Any]) -> dict[str, A
     return {
         **row,
         "used": f"{100 * (size - free) / max(size, 1):.0f} %",
-        "free": bytes_shown(free, True),
-        "size": bytes_shown(size, True),
+        "free": format_bytes(free, True),
+        "size": format_bytes(size, True),
         "to move": drive["leaving"] or None,
         "errors": drive.get("errors") or None,
     }

@@ -14,20 +14,20 @@ from objstore.admin.node_removal import mark_earlier_removals
 from objstore.cli.cluster import init
 from objstore.cli.cluster.arguments import add_directory, directory_of
 from objstore.cli.cluster.banner import banner
-from objstore.cli.cluster.ring_changes import said
+from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.setup import console_file
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
 from objstore.node import agent, daemons, rsync_daemon, steps
-from objstore.node.checks import checked
+from objstore.node.checks import check_cluster_directory
 from objstore.node.serve import programs
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.process import current, detach, lock
-from objstore.runtime.process.supervisor import CannotStart, Options, Supervisor
+from objstore.runtime.process.supervisor import CannotStart, Supervisor, SupervisorOptions
 from objstore.runtime.process.worker import Program
 from objstore.runtime.telemetry import logs
 
@@ -62,8 +62,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if lock.is_held(directory.run):
         terminal.say(f"{directory.root}: already running; see: objstore status {directory.root}")
         return OK
-    with said():
-        Holder(directory.etc).repair()
+    with as_command_errors():
+        RingCoordinator(directory.etc).repair()
     mark_earlier_removals(directory)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if has_console:
@@ -84,7 +84,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         )
     code = detach.detach(
         lambda reporter: supervise(directory, _Background(reporter), has_daemons=has_daemons, has_console=has_console),
-        terminal.complain,
+        terminal.report_problem,
         directory.log / "stderr.log",
     )
     if code == OK:
@@ -146,7 +146,7 @@ def supervise(
     logs.log_to_file(directory.log_file("supervisor", "-"))
 
     def plan() -> list[Program]:
-        servers, lines, notes = checked(directory)
+        servers, lines, notes = check_cluster_directory(directory)
         if lines:
             raise CannotStart(lines)
         for note in notes:
@@ -170,7 +170,7 @@ def supervise(
 
     supervisor = Supervisor(
         plan,
-        Options(str(directory.root), _GRACE_S, run_directory=directory.run, hangup_stops=hangup_stops),
+        SupervisorOptions(str(directory.root), _GRACE_S, run_directory=directory.run, hangup_stops=hangup_stops),
         say=outcome.say,
         on_ready=ready,
         on_fork=lambda program: outcome.forked(),
@@ -190,7 +190,7 @@ def _make_console(directory: ClusterDirectory, terminal: Terminal) -> None:
         with contextlib.suppress(ConfigError, MembersError):
             console_file.make(directory, Fs())
     except OSError as error:
-        terminal.complain(
+        terminal.report_problem(
             f"{directory.console_conf}: cannot be written ({error.strerror}); the browser console is unavailable"
         )
 

@@ -6,13 +6,13 @@ import argparse
 import getpass
 import json
 
-from objstore.admin.journal import who_runs_this
+from objstore.admin.journal import current_author
 from objstore.admin.remote.users import RemoteUsers
-from objstore.admin.users.operations import AnyUsers, Users, new_key
+from objstore.admin.users.operations import AnyUsers, LocalUsers, new_key
 from objstore.admin.users.user_file import NewUser, UserError, parse_name
 from objstore.cli.cluster import access_keys
-from objstore.cli.cluster.access_keys import check_seen, say_missed
-from objstore.cli.cluster.arguments import add_cluster, existing
+from objstore.cli.cluster.access_keys import report_missed_nodes, require_visible_output
+from objstore.cli.cluster.arguments import add_cluster, existing_directory
 from objstore.cli.cluster.console_login import console_of
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.core.errors import LockTimeout
@@ -67,7 +67,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     with console_of(arguments, terminal) as console:
         if console is not None:
             return _run(arguments, terminal, RemoteUsers(console))
-        return _run(arguments, terminal, Users(existing(arguments), who_runs_this(terminal.environ)))
+        return _run(arguments, terminal, LocalUsers(existing_directory(arguments), current_author(terminal.environ)))
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> int:
@@ -85,7 +85,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> 
         if arguments.action == "key":
             terminal.say(users.key(account, name))
             return OK
-        return say_missed(_change(arguments, terminal, users, account, name), terminal)
+        return report_missed_nodes(_change(arguments, terminal, users, account, name), terminal)
     except (UserError, LockTimeout) as error:
         raise CommandError(str(error), code=FAILED) from None
 
@@ -99,7 +99,7 @@ def _rotate_tokens(users: AnyUsers, terminal: Terminal, *, drop_old: bool) -> in
             if drop_old
             else "existing tokens remain valid until they expire"
         )
-    return say_missed(missed, terminal)
+    return report_missed_nodes(missed, terminal)
 
 
 def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, account: str, name: str) -> list[str]:
@@ -113,14 +113,14 @@ def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, 
             raise CommandError("objstore user groups needs one or more --group options, or --no-groups", code=USAGE)
         return users.change_groups(account, name, tuple(arguments.groups))
     if arguments.action == "add":
-        check_seen(arguments, terminal, users, is_given=bool(arguments.key))
+        require_visible_output(arguments, terminal, users, is_given=bool(arguments.key))
         groups = (ADMIN,) if arguments.groups is None else tuple(arguments.groups)
         user = NewUser(account, name, arguments.key or new_key(), groups)
         missed = users.add(user)
         if arguments.key is None:
             _show_key(user, users, arguments, terminal)
         return missed
-    check_seen(arguments, terminal, users, is_given=bool(arguments.key))
+    require_visible_output(arguments, terminal, users, is_given=bool(arguments.key))
     # Check that the user exists before prompting for a key.
     users.find(account, name)
     user = NewUser(account, name, _new_key(arguments, terminal))

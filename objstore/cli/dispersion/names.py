@@ -17,7 +17,7 @@ OBJECTS = "dispersion_objects"
 """The container for objects of the default policy. For other policies, the policy's name is appended."""
 
 
-def wanted_count(partition_count: int, coverage_percent: float) -> int:
+def sample_count(partition_count: int, coverage_percent: float) -> int:
     """Returns the number of partitions to sample, which is at least one unless the coverage is zero."""
     return max(1, int(partition_count * coverage_percent / 100)) if coverage_percent else 0
 

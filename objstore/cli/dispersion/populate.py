@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 
-from objstore.cli.dispersion.names import PREFIX, is_container_sample, object_container, sample_names, wanted_count
-from objstore.cli.dispersion.setup import Setup, add_arguments, make
+from objstore.cli.dispersion.names import PREFIX, is_container_sample, object_container, sample_count, sample_names
+from objstore.cli.dispersion.setup import DispersionSetup, add_arguments, load_setup
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.client.errors import ClientError
@@ -44,7 +44,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    setup = make(arguments, containers="container_populate", objects="object_populate", with_deprecated=False)
+    setup = load_setup(arguments, containers="container_populate", objects="object_populate", with_deprecated=False)
     try:
         failures = _populate(setup, arguments, terminal)
     except ClientError as error:
@@ -54,7 +54,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     return FAILED if failures else OK
 
 
-def _populate(setup: Setup, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _populate(setup: DispersionSetup, arguments: argparse.Namespace, terminal: Terminal) -> int:
     """Creates all samples and returns the number of failures. Raises ClientError."""
     account, failures = setup.account.name, 0
     if setup.containers:
@@ -78,7 +78,7 @@ def _populate(setup: Setup, arguments: argparse.Namespace, terminal: Terminal) -
 class _PartitionOf:
     """A function from a sample's name to its partition. `above` is the account, or the account and the container."""
 
-    setup: Setup
+    setup: DispersionSetup
     ring: Ring
     above: tuple[str, ...]
 
@@ -88,17 +88,17 @@ class _PartitionOf:
 
 
 def _names(
-    setup: Setup, place: _PartitionOf, existing: Sequence[str], arguments: argparse.Namespace, start: int
+    setup: DispersionSetup, place: _PartitionOf, existing: Sequence[str], arguments: argparse.Namespace, start: int
 ) -> list[str]:
     """Returns the names of the samples to create, given the existing ones."""
-    wanted = wanted_count(place.ring.partition_count, setup.settings.dispersion_coverage)
+    wanted = sample_count(place.ring.partition_count, setup.settings.dispersion_coverage)
     if not arguments.no_overlap:
         return list(sample_names(place, wanted, start))
     taken = {place(name) for name in existing}
     return list(sample_names(place, wanted - len(taken), start, taken))
 
 
-def _put(what: str, items: Sequence[tuple[str, bytes]], setup: Setup, terminal: Terminal) -> int:
+def _put(what: str, items: Sequence[tuple[str, bytes]], setup: DispersionSetup, terminal: Terminal) -> int:
     """Sends a PUT for each item and returns the number of failures."""
     began, done, failures, reported_s = time.monotonic(), 0, 0, 0.0
     before = setup.account.session.retried
@@ -108,7 +108,7 @@ def _put(what: str, items: Sequence[tuple[str, bytes]], setup: Setup, terminal: 
             error = future.exception()
             if isinstance(error, ClientError):
                 failures += 1
-                terminal.complain(str(error))
+                terminal.report_problem(str(error))
             elif error is not None:
                 raise error
             done += 1

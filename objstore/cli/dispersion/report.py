@@ -16,10 +16,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from objstore.cli.dispersion.names import PREFIX, is_container_sample, object_container
-from objstore.cli.dispersion.setup import Setup, add_arguments, make
+from objstore.cli.dispersion.setup import DispersionSetup, add_arguments, load_setup
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.cli.tools.replica_probe import Survey, tool_client, where
+from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
 from objstore.client.errors import ClientError
 from objstore.cluster.local.identity import identity_of
 from objstore.http.client.peer_identity import calling_as
@@ -35,12 +35,12 @@ examples:
 Exit codes: 0 all replicas are in place; 1 some are missing, or there are no samples (run objstore-dispersion-populate
 first); 78 the configuration or the rings cannot be used.
 """
-ANSWER_TIMEOUT_S = 15.0
+RESPONSE_TIMEOUT_S = 15.0
 _WORDS = ("zero", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine")
 
 
 @dataclass(slots=True)
-class Dispersion:
+class DispersionReport:
     """The result for one ring.
 
     overlapping: Samples that share a partition with another sample. They are not counted twice.
@@ -97,7 +97,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    setup = make(arguments, containers="container_report", objects="object_report", with_deprecated=True)
+    setup = load_setup(arguments, containers="container_report", objects="object_report", with_deprecated=True)
     try:
         reports = list(_reports(setup))
     except ClientError as error:
@@ -110,32 +110,36 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if not (arguments.dump_json or setup.settings.dump_json):
             terminal.say("\n".join(lines(each, arguments.partitions)))
         for text in each.errors if arguments.debug else ():
-            terminal.complain(f"ERROR: {text}")
+            terminal.report_problem(f"ERROR: {text}")
         if not each.samples:
-            terminal.complain(f"{each.kind}: there are no samples; create them with: objstore-dispersion-populate")
+            terminal.report_problem(
+                f"{each.kind}: there are no samples; create them with: objstore-dispersion-populate"
+            )
     return OK if all(each.is_whole for each in reports) else FAILED
 
 
-def _reports(setup: Setup) -> Iterator[Dispersion]:
+def _reports(setup: DispersionSetup) -> Iterator[DispersionReport]:
     """Yields a report for the container ring and for each selected object ring. Raises ClientError."""
     account = setup.account.name
     if setup.containers:
         names = [row.name for row in setup.account.containers(PREFIX) if is_container_sample(row.name)]
-        yield measured("container", setup, ((account, name) for name in names), setup.ring("container"), 0)
+        yield measure_dispersion("container", setup, ((account, name) for name in names), setup.ring("container"), 0)
     for policy in setup.policies if setup.objects else ():
         container = object_container(policy, setup.cluster.policies)
         names = [row.name for row in setup.account.objects(container, PREFIX, is_unseen_empty=True)]
         kind = "object" if policy is setup.policies[0] else f"object:{policy.name}"
         found = ((account, container, name) for name in names)
-        yield measured(kind, setup, found, setup.ring(policy.ring_name), policy.index)
+        yield measure_dispersion(kind, setup, found, setup.ring(policy.ring_name), policy.index)
 
 
-def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: Ring, policy_index: int) -> Dispersion:
+def measure_dispersion(
+    kind: str, setup: DispersionSetup, samples: Iterable[tuple[str, ...]], ring: Ring, policy_index: int
+) -> DispersionReport:
     """Queries every primary of every sample."""
-    result = Dispersion(kind, ring)
+    result = DispersionReport(kind, ring)
     with calling_as(identity_of(setup.cluster)):
-        client = tool_client("dispersion-report", ANSWER_TIMEOUT_S)
-    survey = Survey(setup.cluster, client, retries=setup.settings.retries)
+        client = tool_client("dispersion-report", RESPONSE_TIMEOUT_S)
+    survey = ReplicaProbe(setup.cluster, client, retries=setup.settings.retries)
     work: deque[tuple[int, tuple[str, ...]]] = deque()
     for names in samples:
         partition = ring.partition(setup.cluster.secrets.digest(*names))
@@ -158,7 +162,7 @@ def measured(kind: str, setup: Setup, samples: Iterable[tuple[str, ...]], ring: 
 
 
 def _check_sample(
-    result: Dispersion, survey: Survey, partition: int, names: tuple[str, ...], policy_index: int
+    result: DispersionReport, survey: ReplicaProbe, partition: int, names: tuple[str, ...], policy_index: int
 ) -> None:
     replies = survey.ask(names, "HEAD", policy_index=policy_index)
     found = sum(reply.is_success for reply in replies)
@@ -172,7 +176,7 @@ def _check_sample(
             result.errors.append(f"{where(reply.node)} {output}")
 
 
-def as_json(found: Dispersion, with_partitions: bool) -> dict[str, object]:
+def as_json(found: DispersionReport, with_partitions: bool) -> dict[str, object]:
     output: dict[str, object] = {
         "retries": found.retries,
         "overlapping": found.overlapping,
@@ -189,7 +193,7 @@ def as_json(found: Dispersion, with_partitions: bool) -> dict[str, object]:
     return output
 
 
-def lines(found: Dispersion, with_partitions: bool) -> Sequence[str]:
+def lines(found: DispersionReport, with_partitions: bool) -> Sequence[str]:
     noun = found.kind.partition(":")[0]
     output = [] if noun == found.kind else [f"Using storage policy: {found.kind.partition(':')[2]}"]
     output.append(

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
-from objstore.client.connections import Trust
+from objstore.client.connections import TlsTrust
 from objstore.client.login import PasswordV1
 from objstore.client.session import Session
 from objstore.config.cluster import Cluster, load_cluster
@@ -21,7 +21,7 @@ DEFAULT_CONF = Path("/etc/swift/dispersion.conf")
 
 
 @dataclass(frozen=True, slots=True)
-class Setup:
+class DispersionSetup:
     """The configuration of a dispersion run.
 
     policies: The policies whose object rings are sampled.
@@ -56,7 +56,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--insecure", action="store_true", help="do not verify the proxy's certificate")
 
 
-def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_deprecated: bool) -> Setup:
+def load_setup(
+    arguments: argparse.Namespace, *, containers: str, objects: str, with_deprecated: bool
+) -> DispersionSetup:
     """Loads the configuration. Raises ConfigError or CommandError.
 
     containers, objects: The names of the settings that enable each kind of sample.
@@ -64,8 +66,8 @@ def make(arguments: argparse.Namespace, *, containers: str, objects: str, with_d
     settings = load_dispersion(arguments.conf)
     cluster = load_cluster(Path(settings.swift_dir))
     login = PasswordV1(settings.auth_url, settings.auth_user, settings.auth_key)
-    trust = Trust(is_insecure=arguments.insecure or settings.keystone_api_insecure)
-    return Setup(
+    trust = TlsTrust(is_insecure=arguments.insecure or settings.keystone_api_insecure)
+    return DispersionSetup(
         settings,
         cluster,
         Account(Session(login, trust, settings.retries)),

@@ -6,25 +6,25 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator, Sequence
 
-from objstore.cli.doctor.checks import Finding
+from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
-from objstore.cluster.local.peer_allowlist import gate_of
+from objstore.cluster.local.peer_allowlist import allowlist_of
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 
-def of_admission(servers: Sequence[ServerFile]) -> Iterator[Finding]:
+def check_admission(servers: Sequence[ServerFile]) -> Iterator[DoctorFinding]:
     """Yields one finding if storage servers that are reachable from other hosts admit every address."""
     open_ones = [
         server
         for server in servers
-        if server.node != PROXY_NODE and gate_of(server) is None and not _is_loopback(server.address[0])
+        if server.node != PROXY_NODE and allowlist_of(server) is None and not _is_loopback(server.address[0])
     ]
     if open_ones:
-        where = ", ".join(f"{server.role} {shown(server.address)}" for server in open_ones[:3])
+        where = ", ".join(f"{server.role} {format_address(server.address)}" for server in open_ones[:3])
         more = f" and {len(open_ones) - 3} more" if len(open_ones) > 3 else ""
-        yield Finding(
+        yield DoctorFinding(
             "admission",
             f"any host that can reach these storage servers can read and write their data: {where}{more}",
             "set admit = rings in [DEFAULT] of their files, and admit_hosts = ADDRESS … for proxies outside the rings",
@@ -39,7 +39,7 @@ def admitted(servers: Sequence[ServerFile]) -> list[str]:
     found: dict[str, None] = {}
     for server in servers:
         if server.node != PROXY_NODE:
-            gate = gate_of(server)
+            gate = allowlist_of(server)
             found |= dict.fromkeys(["all"] if gate is None else gate.addresses())
     return list(found)
 

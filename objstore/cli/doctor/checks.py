@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
-from objstore.runtime.net.listen import is_free, shown
+from objstore.runtime.net.listen import format_address, is_free
 
 FILES_MIN = 16_384
 """The number of connections that one worker may hold (max_clients).
@@ -29,7 +29,7 @@ CONNECT_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class DoctorFinding:
     """A problem that the doctor found.
 
     what: A keyword for scripts.
@@ -42,11 +42,11 @@ class Finding:
     fix: str
 
 
-def of_clock(
+def check_clock(
     wall: Callable[[], float] = time.time,
     monotonic: Callable[[], float] = time.monotonic,
     pause: Callable[[float], None] = time.sleep,
-) -> Iterator[Finding]:
+) -> Iterator[DoctorFinding]:
     """Checks that the local clock is plausible and does not step during a short interval.
 
     No other host is contacted.
@@ -54,31 +54,33 @@ def of_clock(
     fix = "synchronize it with chrony or systemd-timesyncd"
     wall_s, monotonic_s = wall(), monotonic()
     if wall_s < EPOCH_MIN_S:
-        yield Finding("clock", f"the clock shows {time.strftime('%Y-%m-%d', time.gmtime(wall_s))}", fix)
+        yield DoctorFinding("clock", f"the clock shows {time.strftime('%Y-%m-%d', time.gmtime(wall_s))}", fix)
     pause(CLOCK_WATCHED_S)
     step_s = (wall() - wall_s) - (monotonic() - monotonic_s)
     if abs(step_s) > CLOCK_STEP_MAX_S:
-        yield Finding("clock", f"the clock stepped by {step_s:.1f} s during the check", fix)
+        yield DoctorFinding("clock", f"the clock stepped by {step_s:.1f} s during the check", fix)
 
 
-def of_limits(limits: Callable[[int], tuple[int, int]] = resource.getrlimit) -> Iterator[Finding]:
+def check_limits(limits: Callable[[int], tuple[int, int]] = resource.getrlimit) -> Iterator[DoctorFinding]:
     _, hard = limits(resource.RLIMIT_NOFILE)
     if hard != resource.RLIM_INFINITY and hard < FILES_MIN:
-        yield Finding(
+        yield DoctorFinding(
             "limits",
             f"at most {hard} files may be open, expected {FILES_MIN} or more",
             f"set LimitNOFILE={FILES_MIN * 4} in the systemd unit, or run ulimit -Hn {FILES_MIN * 4} before starting",
         )
 
 
-def of_rsync(servers: Sequence[ServerFile], which: Callable[[str], str | None] = shutil.which) -> Iterator[Finding]:
+def check_rsync(
+    servers: Sequence[ServerFile], which: Callable[[str], str | None] = shutil.which
+) -> Iterator[DoctorFinding]:
     if any(server.node != PROXY_NODE for server in servers) and which("rsync") is None:
-        yield Finding(
+        yield DoctorFinding(
             "rsync", "rsync is not installed, so replication uses ssync", "run apt install rsync, then restart"
         )
 
 
-def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
+def check_file_modes(files: Iterable[Path]) -> Iterator[DoctorFinding]:
     """Checks that only the owner can write files with secrets, and that only the owner and the group can read them.
 
     For a directory, the *.conf files in it are checked.
@@ -90,12 +92,12 @@ def of_modes(files: Iterable[Path]) -> Iterator[Finding]:
             except OSError:
                 continue  # The code that reads the file reports this error.
             if mode & 0o027:
-                yield Finding(
+                yield DoctorFinding(
                     "secrets", f"{file} contains secrets but has mode {mode:04o}", f"chmod {mode & 0o750:o} {file}"
                 )
 
 
-def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
+def check_rings(servers: Sequence[ServerFile]) -> Iterator[DoctorFinding]:
     """Checks that all local servers use identical ring files."""
     found: dict[str, dict[Path, str]] = {}
     directories = sorted({server.swift_dir.resolve() for server in servers})
@@ -108,14 +110,14 @@ def of_rings(servers: Sequence[ServerFile]) -> Iterator[Finding]:
         for directory, digest in digests.items():
             if digest != usual:
                 how = "differs from" if digest else "cannot be read, unlike"
-                yield Finding(
+                yield DoctorFinding(
                     "rings",
                     f"{directory / name} {how} {source / name}",
                     f"copy the correct file over the other: cp {source / name} {directory / name}",
                 )
 
 
-def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator[Finding]:
+def check_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator[DoctorFinding]:
     """Checks the servers' addresses.
 
     If the cluster is running, every address must accept connections. If it is stopped, every address must be free. If
@@ -124,21 +126,21 @@ def of_ports(servers: Sequence[ServerFile], is_running: bool | None) -> Iterator
     for server in servers:
         is_listening = _accepts_connections(server.address)
         if is_running and not is_listening:
-            yield Finding(
+            yield DoctorFinding(
                 "ports",
-                f"{server.role}{_node_suffix(server)} does not respond at {shown(server.address)}",
+                f"{server.role}{_node_suffix(server)} does not respond at {format_address(server.address)}",
                 "objstore status DIR",
             )
         elif is_running is False and not is_free(server.address):
-            yield Finding(
+            yield DoctorFinding(
                 "ports",
-                f"{server.origin}: {shown(server.address)} is in use, or is not an address of this node",
+                f"{server.origin}: {format_address(server.address)} is in use, or is not an address of this node",
                 f"find the process with: ss -ltnp 'sport = :{server.address[1]}'",
             )
         elif is_running is None and not is_listening and not is_free(server.address):
-            yield Finding(
+            yield DoctorFinding(
                 "ports",
-                f"{server.origin}: {shown(server.address)} cannot be listened on",
+                f"{server.origin}: {format_address(server.address)} cannot be listened on",
                 "set bind_ip to an address of this node, as listed by: ip addr",
             )
 

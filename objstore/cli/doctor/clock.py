@@ -9,9 +9,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from objstore.cli.doctor.checks import Finding
+from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cli.recon.checks import ahead_s
-from objstore.cli.recon.hosts import Answers, Host, Question, ask_all, hosts
+from objstore.cli.recon.hosts import ReconHost, ReconQuery, ReconResponses, hosts, query_hosts
 from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.config.errors import ConfigError
@@ -20,7 +20,7 @@ from objstore.runtime.host.clock_sync import is_synchronized
 
 _QUERY_TIMEOUT_S = 2.0
 _JITTER_S = 1.0
-_TIME = Question("/recon/time")
+_TIME = ReconQuery("/recon/time")
 _SYNC_STATES = {
     True: "synchronized by NTP",
     False: "not synchronized (install chrony)",
@@ -28,7 +28,7 @@ _SYNC_STATES = {
 }
 
 
-def shown(servers: Sequence[ServerFile], now: Callable[[], float] = time.time) -> str:
+def describe_clock(servers: Sequence[ServerFile], now: Callable[[], float] = time.time) -> str:
     """Returns a description of the local time, for comparison with a client's clock."""
     text = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(now()))
     skew_s = _skew_s(servers)
@@ -48,9 +48,10 @@ def _skew_s(servers: Sequence[ServerFile]) -> int:
     return 0
 
 
-def of_other_clocks(
-    servers: Sequence[ServerFile], ask: Callable[[Sequence[Host], Sequence[Question], float], Answers] = ask_all
-) -> Iterator[Finding]:
+def check_clock_skew(
+    servers: Sequence[ServerFile],
+    ask: Callable[[Sequence[ReconHost], Sequence[ReconQuery], float], ReconResponses] = query_hosts,
+) -> Iterator[DoctorFinding]:
     """Reports remote storage servers whose clocks differ from the local one. Unresponsive servers are ignored here."""
     own = {server.address for server in servers}
     rings = {path for server in servers for path in server.swift_dir.glob("*.ring.gz")}
@@ -64,7 +65,7 @@ def of_other_clocks(
         if not seconds:
             continue
         side = "ahead of" if seconds > 0 else "behind"
-        yield Finding(
+        yield DoctorFinding(
             "clock",
             f"the clock of {ip} is {abs(seconds):.0f} s {side} this node's: the newer of two writes may be lost, "
             "and one node may reject S3 clients that another accepts",

@@ -9,11 +9,19 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from objstore.cli.cluster.arguments import directory_of
-from objstore.cli.doctor.admission import admitted, admitted_to_rsync, of_admission
-from objstore.cli.doctor.checks import Finding, of_clock, of_limits, of_modes, of_ports, of_rings, of_rsync
-from objstore.cli.doctor.clock import of_other_clocks
-from objstore.cli.doctor.clock import shown as shown_clock
-from objstore.cli.doctor.drives import of_disks
+from objstore.cli.doctor.admission import admitted, admitted_to_rsync, check_admission
+from objstore.cli.doctor.checks import (
+    DoctorFinding,
+    check_clock,
+    check_file_modes,
+    check_limits,
+    check_ports,
+    check_rings,
+    check_rsync,
+)
+from objstore.cli.doctor.clock import check_clock_skew
+from objstore.cli.doctor.clock import describe_clock as shown_clock
+from objstore.cli.doctor.drives import check_drives
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import ring_problems, secret_problems
@@ -21,7 +29,7 @@ from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server
 from objstore.cluster.setup.node_layout import SECRET_FILES
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
-from objstore.node.checks import checked
+from objstore.node.checks import check_cluster_directory
 from objstore.node.keymaster_check import keymaster_problems
 from objstore.runtime.process import control
 
@@ -47,13 +55,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.directory is None) == (arguments.conf is None):
         raise CommandError("expected DIR or --conf DIR", code=USAGE)
     if arguments.conf is not None:
-        findings, allowed, clock = of_machine(arguments.conf.expanduser().resolve())
+        findings, allowed, clock = examine_node(arguments.conf.expanduser().resolve())
         rsync: list[str] = []
     else:
         directory = directory_of(arguments)
         if not directory.exists:
             raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
-        findings, allowed, clock = of_directory(directory)
+        findings, allowed, clock = examine_directory(directory)
         rsync = admitted_to_rsync(directory)
     if arguments.json:
         found = [dataclasses.asdict(each) for each in findings]
@@ -72,24 +80,26 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     return FAILED if findings else OK
 
 
-def of_directory(directory: ClusterDirectory) -> tuple[list[Finding], list[str], str]:
+def examine_directory(directory: ClusterDirectory) -> tuple[list[DoctorFinding], list[str], str]:
     """Checks a cluster directory and returns (findings, addresses that the storage servers admit, clock
     description)."""
     try:
-        control.ask(directory.run, {"do": "status"})
+        control.send_command(directory.run, {"do": "status"})
         is_running = True
     except control.NotRunning:
         is_running = False
-    servers, problems, _ = checked(directory)
+    servers, problems, _ = check_cluster_directory(directory)
     findings = [
         *(_configuration_findings(problems)),
-        *of_modes([directory.swift_conf, directory.proxy_conf, *(directory.etc / name for name in SECRET_FILES)]),
+        *check_file_modes(
+            [directory.swift_conf, directory.proxy_conf, *(directory.etc / name for name in SECRET_FILES)]
+        ),
         *_check_servers(servers, is_running),
     ]
     return findings, admitted(servers), shown_clock(servers)
 
 
-def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
+def examine_node(conf: Path) -> tuple[list[DoctorFinding], list[str], str]:
     """Checks the servers that one directory such as /etc/swift configures. The result is as for examine_directory()."""
     if not conf.is_dir():
         raise CommandError(f"{conf}: expected a directory with swift.conf and the servers' files")
@@ -111,24 +121,26 @@ def of_machine(conf: Path) -> tuple[list[Finding], list[str], str]:
             problems += [*ring_problems(cluster, servers), *secret_problems(cluster, servers)]
     except ConfigError as error:
         problems += map(str, error.problems)
-    modes = of_modes([conf / "swift.conf", conf / "proxy-server.conf"])
+    modes = check_file_modes([conf / "swift.conf", conf / "proxy-server.conf"])
     findings = [*_configuration_findings(problems), *modes, *_check_servers(servers, None)]
     return findings, admitted(servers), shown_clock(servers)
 
 
-def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[Finding]:
+def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[DoctorFinding]:
     return [
-        *of_clock(),
-        *of_other_clocks(servers),
-        *of_limits(),
-        *of_rsync(servers),
-        *of_rings(servers),
-        *of_ports(servers, is_running),
-        *of_disks(servers),
-        *of_admission(servers),
+        *check_clock(),
+        *check_clock_skew(servers),
+        *check_limits(),
+        *check_rsync(servers),
+        *check_rings(servers),
+        *check_ports(servers, is_running),
+        *check_drives(servers),
+        *check_admission(servers),
     ]
 
 
-def _configuration_findings(problems: Iterable[str]) -> list[Finding]:
+def _configuration_findings(problems: Iterable[str]) -> list[DoctorFinding]:
     """Converts configuration problems to findings. Each line already states what was expected and where."""
-    return [Finding("configuration", line, "correct the file, then run: objstore config check") for line in problems]
+    return [
+        DoctorFinding("configuration", line, "correct the file, then run: objstore config check") for line in problems
+    ]

@@ -13,11 +13,11 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from objstore.cli.doctor.checks import Finding
+from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.local.identity import drive_paths, drive_problem, inspecting_guards
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 
 DEADLINE_S = 15.0
@@ -25,12 +25,12 @@ DEADLINE_S = 15.0
 SYNC_MAX_S = 3.0
 FREE_MIN = 0.10
 AHEAD_MAX_S = 60.0
-FILES_LOOKED_AT = 2000
+FILES_SAMPLED = 2000
 """The number of files per drive that are checked for timestamps in the future."""
 _OBJECT_SUFFIXES = (".data", ".meta", ".ts")
 
 
-def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> Iterator[Finding]:
+def check_drives(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> Iterator[DoctorFinding]:
     """Checks every drive of every storage server. Other folders next to the drives are ignored."""
     by_path: dict[Path, list[ServerFile]] = {}
     by_root: dict[Path, list[ServerFile]] = {}
@@ -41,62 +41,64 @@ def of_disks(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> I
         try:
             os.listdir(root)
         except OSError as error:
-            yield Finding("disks", f"{root}: {error.strerror}", f"correct the devices setting, or run: mkdir -p {root}")
+            yield DoctorFinding(
+                "disks", f"{root}: {error.strerror}", f"correct the devices setting, or run: mkdir -p {root}"
+            )
             continue
         drives = [(root / path.name, server) for server in sharing for path in drive_paths(server)]
         if not drives:
-            yield Finding("disks", f"{root}: no drive is mounted there", f"mount one at {root}/NAME")
+            yield DoctorFinding("disks", f"{root}: no drive is mounted there", f"mount one at {root}/NAME")
         for path, server in drives:
             by_path.setdefault(path, []).append(server)
     checks = {path: partial(_check_if_own, path, users) for path, users in sorted(by_path.items())}
-    results = within(checks, deadline_s)
+    results = call_with_timeout(checks, deadline_s)
     for path in checks:
         if path in results:
             yield from results[path]
         else:
-            yield Finding(
+            yield DoctorFinding(
                 "disks", f"{path}: does not respond within {deadline_s:g} s", "check dmesg and replace the drive"
             )
 
 
-def _check_if_own(path: Path, servers: Sequence[ServerFile]) -> list[Finding]:
+def _check_if_own(path: Path, servers: Sequence[ServerFile]) -> list[DoctorFinding]:
     """Checks one drive. A drive that belongs elsewhere is reported, and nothing is written to it."""
     cause, _, next_step = drive_problem(inspecting_guards(servers), path.name).rpartition("; ")
     if cause:
-        return [Finding("disks", cause, next_step)]
-    return list(of_disk(path, any(server.settings.mount_check for server in servers)))
+        return [DoctorFinding("disks", cause, next_step)]
+    return list(check_drive(path, any(server.settings.mount_check for server in servers)))
 
 
-def of_disk(
+def check_drive(
     path: Path, mount_check: bool, fs: Fs | None = None, now: Callable[[], float] = time.time
-) -> Iterator[Finding]:
+) -> Iterator[DoctorFinding]:
     """Checks the drive whose directory is `path`."""
     fs = fs or Fs()
     if mount_check and not os.path.ismount(path):
-        yield Finding("disks", f"{path}: nothing is mounted there", f"mount {path}, or set mount_check = no")
+        yield DoctorFinding("disks", f"{path}: nothing is mounted there", f"mount {path}, or set mount_check = no")
         return
     try:
         free, size = fs.free_space(str(path))
         if size and free / size < FREE_MIN:
-            yield Finding(
+            yield DoctorFinding(
                 "space", f"{path}: {free / size:.1%} is free", "add drives, or delete data that is not needed"
             )
         yield from _write_test(path, fs)
         ahead_s, name = _newest_ahead(path, now())
     except OSError as error:
-        yield Finding(
+        yield DoctorFinding(
             "disks", f"{path}: cannot be used ({error.strerror})", "check dmesg and the directory's owner and mode"
         )
         return
     if ahead_s > AHEAD_MAX_S:
-        yield Finding(
+        yield DoctorFinding(
             "timestamps",
             f"{path}: {name} is {ahead_s:.0f} s in the future",
             "correct the clock; until that time, new writes to this object are superseded",
         )
 
 
-def _write_test(path: Path, fs: Fs) -> Iterator[Finding]:
+def _write_test(path: Path, fs: Fs) -> Iterator[DoctorFinding]:
     fd, name = fs.open_temporary(str(path), prefix=".doctor.")
     try:
         try:
@@ -104,7 +106,7 @@ def _write_test(path: Path, fs: Fs) -> Iterator[Finding]:
         except OSError as error:
             if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM, errno.EINVAL):
                 raise
-            yield Finding(
+            yield DoctorFinding(
                 "xattrs",
                 f"{path}: the file system does not support extended attributes",
                 "use ext4, xfs, or tmpfs on Linux 6.6 or later",
@@ -115,7 +117,7 @@ def _write_test(path: Path, fs: Fs) -> Iterator[Finding]:
         fs.sync_directory(str(path))
         took_s = time.monotonic() - begin
         if took_s > SYNC_MAX_S:
-            yield Finding(
+            yield DoctorFinding(
                 "fsync", f"{path}: fsync took {took_s:.1f} s", "the drive is slow, so check dmesg and iostat -x"
             )
     finally:
@@ -126,7 +128,7 @@ def _write_test(path: Path, fs: Fs) -> Iterator[Finding]:
 def _newest_ahead(path: Path, now_s: float) -> tuple[float, str]:
     """Returns how many seconds the newest sampled file is ahead of now_s, and that file's name."""
     newest, newest_name = 0.0, ""
-    for name in islice(_names(path), FILES_LOOKED_AT):
+    for name in islice(_names(path), FILES_SAMPLED):
         try:
             written_s = Timestamp.parse(name.rpartition(".")[0]).seconds
         except InvalidTimestamp:

@@ -9,7 +9,7 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 
 EXAMPLE = """\
 example:
@@ -39,7 +39,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _show(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     report = account.access(where.container, where.name, arguments.whom)
     if arguments.json:
         terminal.say(json.dumps(report))

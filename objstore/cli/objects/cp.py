@@ -8,13 +8,13 @@ import re
 
 from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.progress import ProgressLines
-from objstore.cli.objects.remote import printable, size_shown, with_account
+from objstore.cli.objects.remote import format_size, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.transfer.planner import Copying, CopyOptions
+from objstore.client.transfer.planner import CopyOptions, CopyPlanner
 from objstore.client.transfer.segments import SEGMENT_BYTES
 from objstore.client.transfer.upload import UploadOptions
-from objstore.client.transfer.workers import Done, Kind, Progress, Workers
+from objstore.client.transfer.workers import JobResult, JobStatus, TransferProgress, Workers
 
 EXAMPLE = """\
 example:
@@ -64,7 +64,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    progress = Progress()
+    progress = TransferProgress()
     workers = Workers(arguments.jobs, account.session.stop, progress)
     options = CopyOptions(
         arguments.recursive,
@@ -72,9 +72,9 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
         arguments.force,
         UploadOptions(arguments.segment_size, arguments.force, arguments.keep_segments),
     )
-    jobs = Copying(account, workers, options).jobs(arguments.sources, arguments.destination)
+    jobs = CopyPlanner(account, workers, options).jobs(arguments.sources, arguments.destination)
     lines = ProgressLines(terminal, progress, is_quiet=arguments.quiet or arguments.json)
-    report = Report()
+    report = CopySummary()
     try:
         for done in workers.run(jobs, lines.draw):
             report.add(done)
@@ -82,7 +82,7 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
                 terminal.say(json.dumps(_to_json(done)))
     except KeyboardInterrupt:
         lines.clear()
-        terminal.complain(f"interrupted after {report.copied} files; run the same command again to resume")
+        terminal.report_problem(f"interrupted after {report.copied} files; run the same command again to resume")
         raise
     finally:
         lines.clear()
@@ -92,7 +92,7 @@ def _copy(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
     return FAILED if report.failed else OK
 
 
-class Report:
+class CopySummary:
     """The counts of copied, skipped and failed files, and a bounded number of errors to print at the end."""
 
     def __init__(self) -> None:
@@ -104,14 +104,14 @@ class Report:
     def is_any(self) -> bool:
         return bool(self.copied or self.skipped or self.left_out or self.failed)
 
-    def add(self, done: Done) -> None:
-        if done.kind is Kind.COPIED:
+    def add(self, done: JobResult) -> None:
+        if done.kind is JobStatus.COPIED:
             self.copied += 1
             self.size_bytes += done.size_bytes
             self.unverified += not done.is_verified
-        elif done.kind is Kind.SKIPPED:
+        elif done.kind is JobStatus.SKIPPED:
             self.skipped += 1
-        elif done.kind is Kind.LEFT_OUT:
+        elif done.kind is JobStatus.LEFT_OUT:
             self.left_out += 1
         else:
             self.failed += 1
@@ -120,9 +120,9 @@ class Report:
 
     def say(self, arguments: argparse.Namespace, terminal: Terminal) -> None:
         for error in self.errors:
-            terminal.complain(printable(error))
+            terminal.report_problem(printable(error))
         if self.failed > len(self.errors):
-            terminal.complain(f"and {self.failed - len(self.errors)} more")
+            terminal.report_problem(f"and {self.failed - len(self.errors)} more")
         if arguments.json:
             facts = {name: getattr(self, name) for name in ("copied", "skipped", "left_out", "failed", "unverified")}
             terminal.say(json.dumps({**facts, "bytes": self.size_bytes}))
@@ -130,7 +130,7 @@ class Report:
             terminal.say(self._summary())
 
     def _summary(self) -> str:
-        parts = [f"{self.copied} copied ({size_shown(self.size_bytes, True)})"]
+        parts = [f"{self.copied} copied ({format_size(self.size_bytes, True)})"]
         if self.skipped:
             parts.append(f"{self.skipped} already up to date")
         if self.left_out:
@@ -142,14 +142,14 @@ class Report:
         return ", ".join(parts)
 
 
-def _to_json(done: Done) -> dict[str, object]:
+def _to_json(done: JobResult) -> dict[str, object]:
     facts: dict[str, object] = {
         "source": done.source,
         "destination": done.destination,
         "result": done.kind.value,
         "bytes": done.size_bytes,
     }
-    if done.kind is Kind.COPIED:
+    if done.kind is JobStatus.COPIED:
         facts["is_verified"] = done.is_verified
     return {**facts, "why": done.why} if done.why else facts
 

@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 
 from objstore.cli.expiry import expiry
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.remote import nothing_there, place, printable, with_account
+from objstore.cli.objects.remote import not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place
-from objstore.client.transfer.object_info import own_headers
+from objstore.client.location import RemoteLocation
+from objstore.client.transfer.object_info import user_headers
 
 EXAMPLE = """\
 example:
@@ -43,12 +43,12 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     return with_account(arguments, terminal, lambda account: _expire(account, arguments.place, at_s, terminal))
 
 
-def _expire(account: Account, where: Place, at_s: int | None, terminal: Terminal) -> int:
+def _expire(account: Account, where: RemoteLocation, at_s: int | None, terminal: Terminal) -> int:
     headers = account.head(where.path)
     if headers is None:
-        raise CommandError(nothing_there(where), code=FAILED)
+        raise CommandError(not_found_message(where), code=FAILED)
     # A POST replaces all metadata, so the existing headers are sent again.
-    kept = {name: value for name, value in own_headers(headers).items() if name != _DELETE_AT}
+    kept = {name: value for name, value in user_headers(headers).items() if name != _DELETE_AT}
     account.post(where.path, kept if at_s is None else {**kept, _DELETE_AT: str(at_s)})
     when = "does not expire" if at_s is None else f"expires at {datetime.fromtimestamp(at_s, UTC):%Y-%m-%d %H:%M} UTC"
     terminal.say(printable(f"{where} {when}"))

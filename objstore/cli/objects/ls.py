@@ -7,11 +7,11 @@ import json
 from collections.abc import Iterator
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.remote import nothing_there, place, printable, size_shown, with_account
+from objstore.cli.objects.remote import format_size, not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
-from objstore.client.account import Account, Row
-from objstore.client.errors import Refused
-from objstore.client.location import Place
+from objstore.client.account import Account, ListingEntry
+from objstore.client.errors import RequestRefused
+from objstore.client.location import RemoteLocation
 from objstore.http.status import HTTPStatus
 
 EXAMPLE = """\
@@ -27,7 +27,7 @@ Exit codes: 0 success, even if the listing is empty; 1 no such container or obje
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, nargs="?", default=Place(), metavar="[objstore:]CONTAINER[/NAME]")
+    parser.add_argument("place", type=place, nargs="?", default=RemoteLocation(), metavar="[objstore:]CONTAINER[/NAME]")
     parser.add_argument("-l", "--long", action="store_true", help="show size, time and content type before each name")
     parser.add_argument("-h", "--human", action="store_true", help="show sizes with units, such as 1.5K or 20M")
     parser.add_argument(
@@ -47,14 +47,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 def _run(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
         return _list(account, arguments, terminal)
-    except Refused as error:
+    except RequestRefused as error:
         if error.status != HTTPStatus.NOT_FOUND:
             raise
-        raise CommandError(nothing_there(Place(arguments.place.container)), code=FAILED) from None
+        raise CommandError(not_found_message(RemoteLocation(arguments.place.container)), code=FAILED) from None
 
 
 def _list(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     is_any = False
     for row in _rows(account, arguments):
         is_any = True
@@ -64,8 +64,8 @@ def _list(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
     return OK
 
 
-def _rows(account: Account, arguments: argparse.Namespace) -> Iterator[Row]:
-    where: Place = arguments.place
+def _rows(account: Account, arguments: argparse.Namespace) -> Iterator[ListingEntry]:
+    where: RemoteLocation = arguments.place
     delimiter = "" if arguments.recursive else arguments.delimiter
     if not where.container:
         yield from account.containers(arguments.prefix or "")
@@ -77,13 +77,13 @@ def _rows(account: Account, arguments: argparse.Namespace) -> Iterator[Row]:
         yield from account.objects(where.container, where.below, delimiter)
 
 
-def _line(row: Row, arguments: argparse.Namespace, *, is_container: bool) -> str:
+def _line(row: ListingEntry, arguments: argparse.Namespace, *, is_container: bool) -> str:
     if arguments.json:
         return json.dumps(_to_json(row, is_container))
     name = printable(row.name)
     if not arguments.long:
         return name
-    size = size_shown(row.size_bytes, arguments.human)
+    size = format_size(row.size_bytes, arguments.human)
     if row.is_directory:
         return f"{'-':>14}  {'-':19}  {'-':24}  {name}"
     if is_container:
@@ -91,7 +91,7 @@ def _line(row: Row, arguments: argparse.Namespace, *, is_container: bool) -> str
     return f"{size:>14}  {row.last_modified[:19]:19}  {printable(row.content_type):24}  {name}"
 
 
-def _to_json(row: Row, is_container: bool) -> dict[str, object]:
+def _to_json(row: ListingEntry, is_container: bool) -> dict[str, object]:
     if row.is_directory:
         return {"directory": row.name}
     if is_container:

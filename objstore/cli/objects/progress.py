@@ -6,9 +6,9 @@ import shutil
 import time
 from collections.abc import Callable
 
-from objstore.cli.objects.remote import printable, size_shown
+from objstore.cli.objects.remote import format_size, printable
 from objstore.cli.terminal import Terminal
-from objstore.client.transfer.workers import Progress, Transfer
+from objstore.client.transfer.workers import Transfer, TransferProgress
 
 _EVERY_S = 0.2
 _TRANSFERS_SHOWN = 8
@@ -22,7 +22,7 @@ class ProgressLines:
     def __init__(
         self,
         terminal: Terminal,
-        progress: Progress,
+        progress: TransferProgress,
         *,
         unit: str = "files",
         is_quiet: bool = False,
@@ -71,8 +71,8 @@ class ProgressLines:
         if self._unit != "files":
             return text
         rate = progress.done_bytes / elapsed_s
-        text += f"  {size_shown(progress.done_bytes, True)}/{size_shown(progress.size_bytes, True)}{more}"
-        text += f"  {size_shown(int(rate), True)}/s"
+        text += f"  {format_size(progress.done_bytes, True)}/{format_size(progress.size_bytes, True)}{more}"
+        text += f"  {format_size(int(rate), True)}/s"
         left = progress.size_bytes - progress.done_bytes
         if rate > 0 and left > 0:
             text += f"  {_format_time(left / rate)} left"
@@ -83,7 +83,7 @@ def _transfer_line(transfer: Transfer) -> str:
     share = transfer.done_bytes / transfer.size_bytes if transfer.size_bytes else 1.0
     filled = round(_BAR * min(1.0, max(0.0, share)))
     bar = "#" * filled + " " * (_BAR - filled)
-    return f"[{bar}] {size_shown(transfer.size_bytes, True):>6}  {printable(transfer.name)}"
+    return f"[{bar}] {format_size(transfer.size_bytes, True):>6}  {printable(transfer.name)}"
 
 
 def _format_time(seconds: float) -> str:

@@ -11,7 +11,7 @@ from objstore.cli.login import account_of
 from objstore.cli.terminal import FAILED, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
-from objstore.client.location import Place, parse
+from objstore.client.location import RemoteLocation, parse
 
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -35,7 +35,7 @@ def with_account(arguments: argparse.Namespace, terminal: Terminal, run: Callabl
         account.session.close()
 
 
-def place(text: str) -> Place:
+def place(text: str) -> RemoteLocation:
     """Parses a container or object location, as an argparse type."""
     try:
         return parse(text)
@@ -43,7 +43,7 @@ def place(text: str) -> Place:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def nothing_there(where: Place) -> str:
+def not_found_message(where: RemoteLocation) -> str:
     """Returns the message for a location that does not exist or is hidden from this user."""
     kind = "object" if where.name else "container" if where.container else "account"
     return f"{printable(str(where))}: there is no such {kind}"
@@ -54,7 +54,7 @@ def printable(text: str) -> str:
     return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode("ascii"), text)
 
 
-def size_shown(count: int, is_human: bool) -> str:
+def format_size(count: int, is_human: bool) -> str:
     """Formats a byte count. With is_human, counts of 1024 or more get a unit and use at most six characters."""
     if not is_human or count < 1024:
         return str(count)

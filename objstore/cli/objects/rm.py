@@ -12,11 +12,11 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.progress import ProgressLines
 from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
-from objstore.client.account import Account, Row
-from objstore.client.errors import Refused
-from objstore.client.location import Place
+from objstore.client.account import Account, ListingEntry
+from objstore.client.errors import RequestRefused
+from objstore.client.location import RemoteLocation
 from objstore.client.transfer.removal import Remover, remove_container
-from objstore.client.transfer.workers import Kind, Progress, Workers
+from objstore.client.transfer.workers import JobStatus, TransferProgress, Workers
 
 EXAMPLE = """\
 example:
@@ -61,14 +61,16 @@ def _remove_all(account: Account, arguments: argparse.Namespace, terminal: Termi
     else:
         terminal.say(f"{deleted} deleted" + (f", {len(errors)} failed" if errors else ""))
     for name, why in errors:
-        terminal.complain(printable(f"{name}: {why}"))
+        terminal.report_problem(printable(f"{name}: {why}"))
     return FAILED if errors else OK
 
 
 Errors = list[tuple[str, str]]
 
 
-def _remove(account: Account, where: Place, arguments: argparse.Namespace, terminal: Terminal) -> tuple[int, Errors]:
+def _remove(
+    account: Account, where: RemoteLocation, arguments: argparse.Namespace, terminal: Terminal
+) -> tuple[int, Errors]:
     container = account.head(f"/{where.container}")
     if container is None:
         return 0, [(str(where), "no such container")]
@@ -82,7 +84,7 @@ def _remove(account: Account, where: Place, arguments: argparse.Namespace, termi
 
 
 def _remove_tree(
-    account: Account, remover: Remover, where: Place, arguments: argparse.Namespace, terminal: Terminal
+    account: Account, remover: Remover, where: RemoteLocation, arguments: argparse.Namespace, terminal: Terminal
 ) -> tuple[int, Errors]:
     rows = _rows(account, where)
     first = next(rows, None)
@@ -99,37 +101,37 @@ def _remove_tree(
 
 def _remove_if_empty(account: Account, container: str) -> None:
     """Deletes the segments container of a deleted container, unless it still contains objects."""
-    with suppress(Refused):
+    with suppress(RequestRefused):
         account.delete(f"/{container}")
 
 
 def _run(
-    account: Account, remover: Remover, where: Place, rows: Iterator[Row], terminal: Terminal
+    account: Account, remover: Remover, where: RemoteLocation, rows: Iterator[ListingEntry], terminal: Terminal
 ) -> tuple[int, Errors]:
-    progress = Progress()
+    progress = TransferProgress()
     workers = Workers(_CONCURRENCY, account.session.stop, progress)
     lines = ProgressLines(terminal, progress, unit="requests")
     deleted, errors = 0, Errors()
     try:
         for done in workers.run(remover.jobs(where.container, rows), lines.draw):
-            deleted += done.size_bytes if not done.why or done.kind is Kind.FAILED else 0
-            if done.kind is Kind.FAILED:
+            deleted += done.size_bytes if not done.why or done.kind is JobStatus.FAILED else 0
+            if done.kind is JobStatus.FAILED:
                 errors.append((done.source, done.why))
     finally:
         lines.clear()
     return deleted, errors
 
 
-def _rows(account: Account, where: Place) -> Iterator[Row]:
+def _rows(account: Account, where: RemoteLocation) -> Iterator[ListingEntry]:
     """Yields the object with this name and all objects below it."""
     if where.name and not where.is_directory:
         yield from (row for row in account.objects(where.container, where.name, limit=1) if row.name == where.name)
     yield from account.objects(where.container, where.below)
 
 
-def _confirm(where: Place, terminal: Terminal) -> None:
+def _confirm(where: RemoteLocation, terminal: Terminal) -> None:
     what = printable(str(where))
-    if not terminal.can_ask:
+    if not terminal.is_interactive:
         raise CommandError(f"{what}: cannot prompt without a terminal; add --yes to delete all of it", code=USAGE)
     question = (
         f"delete everything in {what}, and the container" if not where.name else f"delete everything below {what}"

@@ -16,7 +16,7 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place, segments_container
+from objstore.client.location import RemoteLocation, segments_container
 from objstore.core.bucket_naming import HEADER as NAMING_HEADER
 from objstore.core.bucket_naming import Naming
 
@@ -52,7 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     if not where.container or where.name:
         raise CommandError(
             f"{where}: only containers can be shared; for a single object, use: objstore temp-url", code=USAGE
@@ -70,14 +70,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Rights:
+class ContainerAclEntries:
     """The entries of a container's read and write ACLs, in order."""
 
     read: tuple[str, ...]
     write: tuple[str, ...]
 
     @classmethod
-    def of(cls, headers: Mapping[str, str]) -> Rights:
+    def of(cls, headers: Mapping[str, str]) -> ContainerAclEntries:
         return cls(_entries(headers, _READ), _entries(headers, _WRITE))
 
     def headers(self) -> dict[str, str]:
@@ -88,8 +88,8 @@ def _entries(headers: Mapping[str, str], name: str) -> tuple[str, ...]:
     return tuple(entry for entry in headers.get(name.lower(), "").split(",") if entry)
 
 
-def _list(account: Account, where: Place, as_json: bool, terminal: Terminal) -> int:
-    rights = Rights.of(_headers(account, where.container))
+def _list(account: Account, where: RemoteLocation, as_json: bool, terminal: Terminal) -> int:
+    rights = ContainerAclEntries.of(_headers(account, where.container))
     if as_json:
         facts = {"container": where.container, "read": list(rights.read), "write": list(rights.write)}
         terminal.say(json.dumps({**facts, "public": _PUBLIC[0] in rights.read}))
@@ -125,38 +125,44 @@ def _change(account: Account, arguments: argparse.Namespace, terminal: Terminal)
             terminal.say(f"{account.session.storage_url}/{container}")
         for known in Naming:
             if known.value == naming and known.problem(container):
-                terminal.complain(printable(f"shared through the Swift API only. {known.problem(container)}"))
+                terminal.report_problem(printable(f"shared through the Swift API only. {known.problem(container)}"))
     return OK
 
 
 def _warn(container: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
-    terminal.complain(
+    terminal.report_problem(
         f"anyone who can reach the cluster will be able to read and list {printable(container)}, without logging in"
     )
     if arguments.yes:
         return
-    if not terminal.can_ask:
+    if not terminal.is_interactive:
         raise CommandError("cannot prompt without a terminal; add --yes to confirm", code=USAGE)
     if not terminal.confirm("continue?"):
         raise CommandError("nothing was changed", code=FAILED)
 
 
-def _added(rights: Rights, arguments: argparse.Namespace) -> Rights:
+def _added(rights: ContainerAclEntries, arguments: argparse.Namespace) -> ContainerAclEntries:
     public = _PUBLIC if arguments.public else ()
     read = dict.fromkeys([*rights.read, *arguments.to, *public])
     write = dict.fromkeys([*rights.write, *(arguments.to if arguments.write else ())])
-    return Rights(tuple(read), tuple(write))
+    return ContainerAclEntries(tuple(read), tuple(write))
 
 
-def _revoked(rights: Rights, arguments: argparse.Namespace) -> Rights:
+def _revoked(rights: ContainerAclEntries, arguments: argparse.Namespace) -> ContainerAclEntries:
     if arguments.all:
-        return Rights(rights.read if arguments.write else (), ())
+        return ContainerAclEntries(rights.read if arguments.write else (), ())
     gone = {*arguments.to, *(_PUBLIC if arguments.public else ())}
     read = rights.read if arguments.write else tuple(entry for entry in rights.read if entry not in gone)
-    return Rights(read, tuple(entry for entry in rights.write if entry not in gone))
+    return ContainerAclEntries(read, tuple(entry for entry in rights.write if entry not in gone))
 
 
-def _apply(account: Account, container: str, change: Callable[[Rights], Rights], *, always_posts: bool = False) -> str:
+def _apply(
+    account: Account,
+    container: str,
+    change: Callable[[ContainerAclEntries], ContainerAclEntries],
+    *,
+    always_posts: bool = False,
+) -> str:
     """Changes the ACLs and reads them back, because another client may be changing them too.
 
     always_posts: Also send unchanged ACLs, which makes the server claim the S3 bucket name if it has not done so yet.
@@ -164,12 +170,14 @@ def _apply(account: Account, container: str, change: Callable[[Rights], Rights],
     """
     naming = ""
     for attempt in range(_TRIES):
-        before = Rights.of(_headers(account, container))
+        before = ContainerAclEntries.of(_headers(account, container))
         wanted = change(before)
         if wanted == before and not (always_posts and attempt == 0):
             return naming
         naming = account.post(f"/{container}", wanted.headers()).headers.get(NAMING_HEADER, "")
-    if change(Rights.of(_headers(account, container))) != Rights.of(_headers(account, container)):
+    if change(ContainerAclEntries.of(_headers(account, container))) != ContainerAclEntries.of(
+        _headers(account, container)
+    ):
         raise CommandError(f"{container}: another client is changing its ACLs; try again", code=FAILED)
     return naming
 

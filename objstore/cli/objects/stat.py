@@ -6,10 +6,10 @@ import argparse
 import json
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.remote import nothing_there, place, printable, size_shown, with_account
+from objstore.cli.objects.remote import format_size, not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 from objstore.client.session import Headers
 
 EXAMPLE = """\
@@ -26,7 +26,9 @@ _HIDDEN = frozenset({"date", "connection", "x-trans-id", "x-openstack-request-id
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", type=place, nargs="?", default=Place(), metavar="[objstore:]CONTAINER[/OBJECT]")
+    parser.add_argument(
+        "place", type=place, nargs="?", default=RemoteLocation(), metavar="[objstore:]CONTAINER[/OBJECT]"
+    )
     parser.add_argument("--json", action="store_true", help="print all headers as one JSON object")
     parser.add_argument("--secrets", action="store_true", help="also show keys, which are hidden by default")
     add_login(parser)
@@ -37,10 +39,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _stat(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     headers = account.head(where.path)
     if headers is None:
-        raise CommandError(nothing_there(where), code=FAILED)
+        raise CommandError(not_found_message(where), code=FAILED)
     if not arguments.secrets:
         headers = {name: value for name, value in headers.items() if not any(secret in name for secret in _SECRET)}
     if arguments.json:
@@ -51,7 +53,7 @@ def _stat(account: Account, arguments: argparse.Namespace, terminal: Terminal) -
     return OK
 
 
-def _lines(account: str, where: Place, headers: Headers) -> list[str]:
+def _lines(account: str, where: RemoteLocation, headers: Headers) -> list[str]:
     rows = [("account", account)]
     if where.container:
         rows.append(("container", where.container))
@@ -62,7 +64,7 @@ def _lines(account: str, where: Place, headers: Headers) -> list[str]:
             continue
         value = headers[name]
         if name in _SIZES and value.isdigit() and int(value) >= 1024:
-            value = f"{value} ({size_shown(int(value), True)})"
+            value = f"{value} ({format_size(int(value), True)})"
         rows.append((name, value))
     width = max(len(name) for name, _ in rows)
     return [printable(f"{name:>{width}}  {value}") for name, value in rows]

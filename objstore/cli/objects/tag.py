@@ -10,7 +10,7 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, printable, with_account
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 
 EXAMPLE = """\
 example:
@@ -48,7 +48,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _tag(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     before = account.tags(where.container, where.name)
     kept = {key: value for key, value in before.items() if key not in arguments.remove}
     tags: Mapping[str, str] = kept | dict(arguments.tags)

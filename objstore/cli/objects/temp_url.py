@@ -19,7 +19,7 @@ from objstore.cli.login import add_arguments as add_login
 from objstore.cli.objects.remote import place, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 from objstore.core.names import quoted
 from objstore.core.signatures import DIGEST_BYTES
 from objstore.middleware.signed.tempurl_signature import signed_query
@@ -59,7 +59,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     if not where.container or (not where.name and not arguments.prefix):
         raise CommandError("temp-url needs CONTAINER/OBJECT; for a whole container add --prefix", code=USAGE)
     try:
@@ -70,10 +70,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _make(account: Account, expires: int, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     key = _key(account, where, terminal, makes=arguments.make_key)
     if arguments.method in ("GET", "HEAD") and not arguments.prefix and account.head(where.path) is None:
-        terminal.complain(f"{where}: the object does not exist yet; the link returns 404 until it does")
+        terminal.report_problem(f"{where}: the object does not exist yet; the link returns 404 until it does")
     base = urlsplit(account.session.storage_url)
     # The storage URL is percent-encoded, but the signed path is not.
     path = f"{unquote(base.path)}/{where.container}/{where.name}"
@@ -92,13 +92,13 @@ def _make(account: Account, expires: int, arguments: argparse.Namespace, termina
         return OK
     terminal.say(url)
     if terminal.stdout.isatty():
-        terminal.complain(
+        terminal.report_problem(
             f"valid for {arguments.method} until {datetime.fromtimestamp(expires, UTC):%Y-%m-%d %H:%M} UTC"
         )
     return OK
 
 
-def _key(account: Account, where: Place, terminal: Terminal, *, makes: bool) -> str:
+def _key(account: Account, where: RemoteLocation, terminal: Terminal, *, makes: bool) -> str:
     """Returns the account's key, otherwise the container's, otherwise a new account key. Raises CommandError."""
     found = account.head() or {}
     for name in _KEY_NAMES:
@@ -109,7 +109,7 @@ def _key(account: Account, where: Place, terminal: Terminal, *, makes: bool) -> 
         if container.get(f"x-container-meta-{name}"):
             return container[f"x-container-meta-{name}"]
     if not makes:
-        if not terminal.can_ask:
+        if not terminal.is_interactive:
             raise CommandError(
                 "the account has no temporary URL key (or you may not read it); create one with --make-key", code=FAILED
             )

@@ -6,10 +6,10 @@ import argparse
 import json
 
 from objstore.cli.login import add_arguments as add_login
-from objstore.cli.objects.remote import nothing_there, place, printable, size_shown, with_account
+from objstore.cli.objects.remote import format_size, not_found_message, place, printable, with_account
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.client.account import Account
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 
 EXAMPLE = """\
 example:
@@ -35,17 +35,17 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _versions(account: Account, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    where: Place = arguments.place
+    where: RemoteLocation = arguments.place
     if arguments.restore is not None:
         account.put(where.path, query={"version-id": arguments.restore})
     found = account.versions(where.container, where.name)
     if not found:
-        raise CommandError(nothing_there(where), code=FAILED)
+        raise CommandError(not_found_message(where), code=FAILED)
     if arguments.json:
         terminal.say(json.dumps(found))
         return OK
     for each in found:
-        size = size_shown(int(each["bytes"]), True)
+        size = format_size(int(each["bytes"]), True)
         current = "  current" if each.get("is_latest") else ""
         terminal.say(printable(f"{each['version_id']:>16}  {each['last_modified'][:19]}  {size:>6}{current}"))
     return OK

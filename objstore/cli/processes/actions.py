@@ -31,7 +31,7 @@ _SERVICE_MANAGER_VARIABLES = ("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID")
 
 
 @dataclass(frozen=True, slots=True)
-class How:
+class StartOptions:
     """The options for starting processes.
 
     is_once: Run one pass of a daemon.
@@ -49,7 +49,7 @@ class How:
         return self.is_foreground or (self.is_once and self.waits)
 
 
-def start(files: Sequence[PidFile], how: How, run_dir: Path, terminal: Terminal) -> bool:
+def start(files: Sequence[PidFile], how: StartOptions, run_dir: Path, terminal: Terminal) -> bool:
     """Starts the processes and returns whether all of them are running or, with is_once, have succeeded."""
     if how.is_once:
         servers = [file.server for file in files if file.server in ROLE_PORTS]
@@ -67,7 +67,7 @@ def start(files: Sequence[PidFile], how: How, run_dir: Path, terminal: Terminal)
         return all([_finish_start(pending, terminal) for pending in starts])
 
 
-def _begin(file: PidFile, how: How, terminal: Terminal) -> _PendingStart:
+def _begin(file: PidFile, how: StartOptions, terminal: Terminal) -> _PendingStart:
     manager = _Manager() if how.waits else None
     child = _spawn(file, how, manager, terminal)
     if child is not None and manager is None:
@@ -95,10 +95,10 @@ def stop(files: Sequence[PidFile], wait_s: float, kills_then: bool, terminal: Te
     left = _wait_until_gone(signalled, wait_s) if wait_s else []
     if left and kills_then:
         for file in left:
-            terminal.complain(f"{file.server}: still running after {wait_s:g} s; killed")
+            terminal.report_problem(f"{file.server}: still running after {wait_s:g} s; killed")
         return kill(left, wait_s, terminal)
     for file in left:
-        terminal.complain(
+        terminal.report_problem(
             f"{file.server}: still running after {wait_s:g} s ({file.conf}); use --kill-after-timeout to kill it"
         )
     return not left
@@ -155,7 +155,7 @@ class _Child:
     errors: Path
 
 
-def _spawn(file: PidFile, how: How, manager: _Manager | None, terminal: Terminal) -> _Child | None:
+def _spawn(file: PidFile, how: StartOptions, manager: _Manager | None, terminal: Terminal) -> _Child | None:
     """Starts one process. Prints the reason and returns None if it is already running or cannot be started."""
     running = file.process()
     if running is not None:
@@ -179,7 +179,7 @@ def _spawn(file: PidFile, how: How, manager: _Manager | None, terminal: Terminal
             )
         file.write(process.pid)
     except OSError as error:
-        terminal.complain(f"{file.server}: cannot be started ({error})")
+        terminal.report_problem(f"{file.server}: cannot be started ({error})")
         return None
     return _Child(file, process, errors)
 
@@ -225,7 +225,7 @@ class _Manager:
                     return True
             if child.process.poll() is not None:
                 return _not_started(child, terminal)
-        terminal.complain(
+        terminal.report_problem(
             f"{file.server}: not ready after {READY_WITHIN_S:g} s; it may still be starting, see {child.errors}"
         )
         return False
@@ -233,9 +233,9 @@ class _Manager:
 
 def _not_started(child: _Child, terminal: Terminal) -> bool:
     child.file.remove()
-    terminal.complain(f"{child.file.server}: exited with code {child.process.returncode} ({child.file.conf})")
+    terminal.report_problem(f"{child.file.server}: exited with code {child.process.returncode} ({child.file.conf})")
     for line in child.errors.read_text(errors="replace").splitlines()[-_ERROR_LINES:]:
-        terminal.complain(f"  {line.removeprefix('objstore: ')}")
+        terminal.report_problem(f"  {line.removeprefix('objstore: ')}")
     return False
 
 
@@ -247,7 +247,7 @@ def _wait_for_end(child: _Child, terminal: Terminal) -> bool:
         code = child.process.wait()
     child.file.remove()
     if code:
-        terminal.complain(f"{child.file.server}: exited with code {code} ({child.file.conf})")
+        terminal.report_problem(f"{child.file.server}: exited with code {code} ({child.file.conf})")
     return code == 0
 
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from objstore.cli.processes import actions
-from objstore.cli.processes.targets import GROUPS, UnknownServer, Wanted, pid_files, wanted
+from objstore.cli.processes.targets import GROUPS, ControlTarget, UnknownServer, parse_targets, pid_files
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.runtime.process.pid_files import PidFile
@@ -105,7 +105,7 @@ def _parser() -> argparse.ArgumentParser:
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     try:
-        targets, is_by_name = wanted(arguments.servers)
+        targets, is_by_name = parse_targets(arguments.servers)
     except UnknownServer as error:
         raise CommandError(str(error), code=USAGE) from None
     is_strict = is_by_name if arguments.strict is None else arguments.strict
@@ -117,7 +117,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         found += files
         if not files and is_strict:
             is_complete = False
-            terminal.complain(_missing(target, swift_dir))
+            terminal.report_problem(_missing(target, swift_dir))
     if not found:
         raise CommandError(f"{swift_dir}: no configuration found for the specified servers", code=FAILED)
     is_done = _command(arguments)(found, arguments, terminal)
@@ -134,7 +134,7 @@ def _command(arguments: argparse.Namespace) -> _Command:
 
 def _start(files: Sequence[PidFile], arguments: argparse.Namespace, terminal: Terminal) -> bool:
     command = arguments.command
-    how = actions.How(
+    how = actions.StartOptions(
         is_once=arguments.once or command == "once",
         is_foreground=arguments.no_daemon or command == "no-daemon",
         waits=not (arguments.no_wait or command == "no-wait"),
@@ -186,7 +186,7 @@ _TABLE: Mapping[str, _Command] = {
 }
 
 
-def _missing(target: Wanted, swift_dir: Path) -> str:
+def _missing(target: ControlTarget, swift_dir: Path) -> str:
     number = f" number {target.number}" if target.number else ""
     return f"{target.server}: no configuration{number} in {swift_dir}"
 

@@ -7,7 +7,7 @@ import json
 from collections.abc import Sequence
 
 from objstore.cli.terminal import Terminal
-from objstore.runtime.process.table import OurProcess
+from objstore.runtime.process.table import ProcessInfo
 
 WIDTH = 80
 
@@ -19,7 +19,7 @@ def hours(text: str) -> float:
     return value
 
 
-def tell(rows: Sequence[OurProcess], terminal: Terminal, *, as_json: bool, is_wide: bool = True) -> None:
+def print_processes(rows: Sequence[ProcessInfo], terminal: Terminal, *, as_json: bool, is_wide: bool = True) -> None:
     """Prints a heading and one line per process. The text output is empty if there are no processes."""
     if as_json:
         found = [{"pid": each.pid, "hours": round(each.age_s / 3600, 2), "command": each.title} for each in rows]

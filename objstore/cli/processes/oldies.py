@@ -5,10 +5,10 @@ from __future__ import annotations
 import argparse
 import sys
 
-from objstore.cli.processes.listing import hours, tell
+from objstore.cli.processes.listing import hours, print_processes
 from objstore.cli.terminal import OK, Terminal
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.runtime.process.table import ours
+from objstore.runtime.process.table import objstore_processes
 
 _EXAMPLE = """\
 example:
@@ -28,7 +28,9 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    tell([each for each in ours() if each.age_s >= arguments.age * 3600], terminal, as_json=arguments.json)
+    print_processes(
+        [each for each in objstore_processes() if each.age_s >= arguments.age * 3600], terminal, as_json=arguments.json
+    )
     return OK
 
 

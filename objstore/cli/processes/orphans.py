@@ -14,11 +14,11 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from objstore.cli.processes.control import DEFAULT_RUN_DIR
-from objstore.cli.processes.listing import hours, tell
+from objstore.cli.processes.listing import hours, print_processes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.runtime.process.pid_files import pids_in
-from objstore.runtime.process.table import ONCE, OurProcess, indexed, ours, root_of, send_if
+from objstore.runtime.process.table import ONCE, ProcessInfo, indexed, objstore_processes, root_of, send_if
 
 _EXAMPLE = """\
 examples:
@@ -50,14 +50,14 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    found = orphans(ours(), set(pids_in(arguments.run_dir)), arguments.age * 3600)
-    tell(found, terminal, as_json=arguments.json, is_wide=arguments.wide)
+    found = orphans(objstore_processes(), set(pids_in(arguments.run_dir)), arguments.age * 3600)
+    print_processes(found, terminal, as_json=arguments.json, is_wide=arguments.wide)
     if arguments.kill is None:
         return OK
     return OK if all([_signalled(each, arguments.kill, terminal) for each in found]) else FAILED
 
 
-def orphans(processes: Sequence[OurProcess], managed: Collection[int], age_s: float) -> list[OurProcess]:
+def orphans(processes: Sequence[ProcessInfo], managed: Collection[int], age_s: float) -> list[ProcessInfo]:
     """Returns the unmanaged processes that are at least age_s old. `managed` holds the pids from the pid files."""
     by_pid = indexed(processes)
     return [
@@ -67,7 +67,7 @@ def orphans(processes: Sequence[OurProcess], managed: Collection[int], age_s: fl
     ]
 
 
-def _is_managed(root: OurProcess, managed: Collection[int]) -> bool:
+def _is_managed(root: ProcessInfo, managed: Collection[int]) -> bool:
     return (
         root.pid in managed
         or root.role == _SUPERVISOR
@@ -76,12 +76,12 @@ def _is_managed(root: OurProcess, managed: Collection[int]) -> bool:
     )
 
 
-def _signalled(one: OurProcess, number: signal.Signals, terminal: Terminal) -> bool:
+def _signalled(one: ProcessInfo, number: signal.Signals, terminal: Terminal) -> bool:
     """Sends the signal and returns whether it was delivered or the process had already exited."""
     try:
         send_if(one.pid, number, lambda process: process.title == one.title)
     except PermissionError:
-        terminal.complain(f"{one.pid}: the process belongs to another user; try as root")
+        terminal.report_problem(f"{one.pid}: the process belongs to another user; try as root")
         return False
     return True
 

@@ -18,7 +18,7 @@ from objstore.cli.tool import tool_main, tool_parser
 from objstore.cluster.local.servers import read_server
 from objstore.config.server import ROLE_PORTS
 from objstore.node.daemons import role_of
-from objstore.runtime.process.table import TITLE, OurProcess, look, ours, send_if
+from objstore.runtime.process.table import TITLE, ProcessInfo, objstore_processes, read_process, send_if
 
 _EXAMPLE = """\
 example:
@@ -47,7 +47,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    server = look(arguments.pid)
+    server = read_process(arguments.pid)
     if server is None or not _is_server(server):
         raise CommandError(f"pid {arguments.pid}: not a server or daemon that was started by its command", code=FAILED)
     conf = Path(server.title.split(" ", 3)[3])
@@ -61,26 +61,26 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if now and not now & before:
             terminal.say(f"{server.role}: reloaded ({conf})")
             return OK
-        if look(server.pid) is None:
+        if read_process(server.pid) is None:
             raise CommandError(f"{server.role}: exited during the reload; see its log", code=FAILED)
         time.sleep(_POLL_S)
-    terminal.complain(f"{server.role}: not reloaded after {arguments.timeout:g} s; see its log")
+    terminal.report_problem(f"{server.role}: not reloaded after {arguments.timeout:g} s; see its log")
     return FAILED
 
 
-def _is_server(process: OurProcess) -> bool:
+def _is_server(process: ProcessInfo) -> bool:
     """Returns whether the process is the parent of a server's or daemon's workers and was not started by `objstore
     up`."""
     words = process.title.split(" ", 3)
     is_known = process.role in (*ROLE_PORTS, *daemon_names())
     if not is_known or len(words) != 4 or words[0] != TITLE or words[2] != "-":
         return False
-    parent = look(process.parent_pid)
+    parent = read_process(process.parent_pid)
     return parent is None or not parent.role
 
 
 def _children(pid: int) -> set[int]:
-    return {each.pid for each in ours() if each.parent_pid == pid}
+    return {each.pid for each in objstore_processes() if each.parent_pid == pid}
 
 
 main = tool_main(_parser, _run)

@@ -28,7 +28,7 @@ class UnknownServer(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class ControlTarget:
     """One server or daemon. `number` selects one configuration, as in object-server.1; "" selects all of them."""
 
     server: str
@@ -43,7 +43,7 @@ def daemon_names() -> tuple[str, ...]:
     return installed().names(DAEMON_GROUP)
 
 
-def wanted(words: Iterable[str]) -> tuple[list[Wanted], bool]:
+def parse_targets(words: Iterable[str]) -> tuple[list[ControlTarget], bool]:
     """Returns the targets that the arguments select, and whether all of them were named explicitly.
 
     An argument is a group, a name (`object` means object-server), a name with a configuration number, or a pattern with
@@ -51,28 +51,28 @@ def wanted(words: Iterable[str]) -> tuple[list[Wanted], bool]:
     """
     known = (*main_servers(), *daemon_names())
     groups = {"all": known, "main": main_servers(), "rest": daemon_names()}
-    found: dict[Wanted, None] = {}
+    found: dict[ControlTarget, None] = {}
     is_by_name = True
     for word in words:
         if word in groups:
             is_by_name = False
-            found |= dict.fromkeys(Wanted(name) for name in groups[word])
+            found |= dict.fromkeys(ControlTarget(name) for name in groups[word])
         elif any(each in word for each in "*?["):
             is_by_name = False
             names = [name for name in known if fnmatch.fnmatchcase(name, word)]
             if not names:
                 raise UnknownServer(f"{word}: no server or daemon matches; the known names are {', '.join(known)}")
-            found |= dict.fromkeys(map(Wanted, names))
+            found |= dict.fromkeys(map(ControlTarget, names))
         else:
             found[_named(word, known)] = None
     return list(found), is_by_name
 
 
-def _named(word: str, known: Sequence[str]) -> Wanted:
+def _named(word: str, known: Sequence[str]) -> ControlTarget:
     name, _, number = word.partition(".")
     for full in (name, f"{name}-server"):
         if full in known:
-            return Wanted(full, number)
+            return ControlTarget(full, number)
     raise UnknownServer(f"{word}: expected {', '.join(GROUPS)}, or one of {', '.join(known)}")
 
 
@@ -102,7 +102,7 @@ def _sources(server: str) -> tuple[str, ...]:
     return (*own, f"{server.partition('-')[0]}-server")
 
 
-def pid_files(one: Wanted, swift_dir: Path, run_dir: Path, config_number: int | None = None) -> list[PidFile]:
+def pid_files(one: ControlTarget, swift_dir: Path, run_dir: Path, config_number: int | None = None) -> list[PidFile]:
     """Returns a pid file for each configuration. config_number selects only the n-th one, counting from 1."""
     found = [
         PidFile(run_dir / one.server / f"{number}.pid" if number else run_dir / f"{one.server}.pid", one.server, conf)

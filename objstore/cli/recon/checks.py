@@ -11,10 +11,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from objstore.cli.recon.hosts import Answer, Host, Question, shown_text
-from objstore.cli.recon.numbers import added_up, bytes_shown, number_at, summary
+from objstore.cli.recon.hosts import ReconHost, ReconQuery, ReconResponse, sanitize_text
+from objstore.cli.recon.numbers import format_bytes, number_at, sum_auditor_stat, summary
 
-Given = Mapping[Host, Answer]
+HostResponses = Mapping[ReconHost, ReconResponse]
 """The responses to one query, from the hosts that responded."""
 _BAR = 70
 _POLICY_DIGITS = 4
@@ -22,7 +22,7 @@ _POLICY_DIGITS = 4
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class ReconOptions:
     """The options that affect how responses are evaluated and shown.
 
     hosts: The total number of hosts that were queried.
@@ -39,7 +39,7 @@ class Wish:
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class ReconResult:
     """The outcome of a check. is_wrong means that some host differs from the expected state."""
 
     lines: list[str]
@@ -48,7 +48,7 @@ class Result:
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class ReconCheck:
     """One check.
 
     name: The name of its command-line option.
@@ -59,17 +59,19 @@ class Check:
     name: str
     title: str
     path: str
-    result: Callable[[Given, Wish], Result]
+    result: Callable[[HostResponses, ReconOptions], ReconResult]
     kinds: tuple[str, ...] = ("account", "container", "object")
     method: str = "GET"
 
-    def question(self, kind: str) -> Question:
-        return Question(self.path.format(kind=kind), self.method)
+    def question(self, kind: str) -> ReconQuery:
+        return ReconQuery(self.path.format(kind=kind), self.method)
 
 
-def _numbers(responses: Given, options: Wish, readers: Mapping[str, Callable[[object], float | None]]) -> Result:
+def _numbers(
+    responses: HostResponses, options: ReconOptions, readers: Mapping[str, Callable[[object], float | None]]
+) -> ReconResult:
     found = {name: summary([read(response.value) for response in responses.values()]) for name, read in readers.items()}
-    return Result(
+    return ReconResult(
         [each.line(name) for name, each in found.items()], {name: each.as_json() for name, each in found.items()}
     )
 
@@ -79,14 +81,14 @@ def _of(*keys: str) -> Callable[[object], float | None]:
 
 
 def _total_of(entry: str, name: str) -> Callable[[object], float | None]:
-    return lambda value: added_up(value.get(entry) if isinstance(value, Mapping) else None, name)
+    return lambda value: sum_auditor_stat(value.get(entry) if isinstance(value, Mapping) else None, name)
 
 
-def async_pending(given: Given, wish: Wish) -> Result:
+def async_pending(given: HostResponses, wish: ReconOptions) -> ReconResult:
     return _numbers(given, wish, {"async_pending": _of("async_pending")})
 
 
-def replication(given: Given, wish: Wish) -> Result:
+def replication(given: HostResponses, wish: ReconOptions) -> ReconResult:
     """Summarizes replication. Servers report replication_time in minutes for objects and in seconds for databases."""
     unit = "minutes" if wish.kind == "object" else "seconds"
     found = _numbers(
@@ -106,10 +108,10 @@ def replication(given: Given, wish: Wish) -> Result:
     value = {"counts": found.value, "last": {str(host): last_s for last_s, host in known}}
     reported = [("Oldest", known[0]), ("Most recent", known[-1])]
     lines = [f"{which} completion was {_when(last_s)} by {host}." for which, (last_s, host) in reported]
-    return Result(found.lines + lines, value)
+    return ReconResult(found.lines + lines, value)
 
 
-def updater(given: Given, wish: Wish) -> Result:
+def updater(given: HostResponses, wish: ReconOptions) -> ReconResult:
     readers = {f"{wish.kind}_updater_sweep": _of(f"{wish.kind}_updater_sweep")}
     if wish.kind == "object":
         readers["containers_with_failures"] = _of("object_updater_stats", "failures_account_container_count")
@@ -117,7 +119,7 @@ def updater(given: Given, wish: Wish) -> Result:
     return _numbers(given, wish, readers)
 
 
-def auditor(given: Given, wish: Wish) -> Result:
+def auditor(given: HostResponses, wish: ReconOptions) -> ReconResult:
     if wish.kind != "object":
         names = ("audits_passed", "audits_failed", "auditor_pass_completed", "audits_since")
         return _numbers(given, wish, {f"{wish.kind}_{name}": _of(f"{wish.kind}_{name}") for name in names})
@@ -128,31 +130,31 @@ def auditor(given: Given, wish: Wish) -> Result:
     return _numbers(given, wish, readers)
 
 
-def expirer(given: Given, wish: Wish) -> Result:
+def expirer(given: HostResponses, wish: ReconOptions) -> ReconResult:
     names = ("object_expiration_pass", "expired_last_pass")
     return _numbers(given, wish, {name: _of(name) for name in names})
 
 
-def sharding(given: Given, wish: Wish) -> Result:
+def sharding(given: HostResponses, wish: ReconOptions) -> ReconResult:
     counts = ("attempted", "deferred", "failure", "success")
     readers = {f"sharding_{name}": _of("sharding_stats", name) for name in counts}
     return _numbers(given, wish, {"sharding_time": _of("sharding_time"), **readers})
 
 
-def load(given: Given, wish: Wish) -> Result:
+def load(given: HostResponses, wish: ReconOptions) -> ReconResult:
     return _numbers(given, wish, {f"{each}_load_avg": _of(each) for each in ("1m", "5m", "15m")})
 
 
-def sockstat(given: Given, wish: Wish) -> Result:
+def sockstat(given: HostResponses, wish: ReconOptions) -> ReconResult:
     names = ("tcp_in_use", "orphan", "time_wait", "tcp_mem_allocated_bytes", "tcp6_in_use")
     return _numbers(given, wish, {name: _of(name) for name in names})
 
 
-def driveaudit(given: Given, wish: Wish) -> Result:
+def driveaudit(given: HostResponses, wish: ReconOptions) -> ReconResult:
     return _numbers(given, wish, {"drive_audit_errors": _of("drive_audit_errors")})
 
 
-def quarantined(given: Given, wish: Wish) -> Result:
+def quarantined(given: HostResponses, wish: ReconOptions) -> ReconResult:
     readers = {f"quarantined_{kind}": _of(kind) for kind in ("accounts", "containers", "objects")}
     indexes = {
         index
@@ -170,14 +172,14 @@ def _rows(value: object) -> list[Mapping[str, object]]:
     return [row for row in value if isinstance(row, Mapping)] if isinstance(value, list) else []
 
 
-def unmounted(given: Given, wish: Wish) -> Result:
+def unmounted(given: HostResponses, wish: ReconOptions) -> ReconResult:
     found = {
-        str(host): [shown_text(row.get("device")) for row in _rows(response.value)]
+        str(host): [sanitize_text(row.get("device")) for row in _rows(response.value)]
         for host, response in given.items()
         if _rows(response.value)
     }
     lines = [f"Not mounted: {device} on {host}" for host, devices in found.items() for device in devices]
-    return Result(lines or ["All drives are mounted."], found, bool(found))
+    return ReconResult(lines or ["All drives are mounted."], found, bool(found))
 
 
 class _DriveUsage(NamedTuple):
@@ -189,10 +191,10 @@ class _DriveUsage(NamedTuple):
     avail: float
 
 
-def diskusage(given: Given, wish: Wish) -> Result:
+def diskusage(given: HostResponses, wish: ReconOptions) -> ReconResult:
     disks = [disk for host, response in given.items() for row in _rows(response.value) if (disk := _disk(host, row))]
     if not disks:
-        return Result(["No hosts returned valid data."], {})
+        return ReconResult(["No hosts returned valid data."], {})
     shares = [disk.share for disk in disks]
     size, used, avail = (
         sum(each.size for each in disks),
@@ -203,8 +205,8 @@ def diskusage(given: Given, wish: Wish) -> Result:
     lines = [
         "Distribution Graph:",
         *_distribution(shares),
-        f"Disk usage: space used: {bytes_shown(used, wish.is_human)} of {bytes_shown(size, wish.is_human)}",
-        f"Disk usage: space free: {bytes_shown(avail, wish.is_human)} of {bytes_shown(size, wish.is_human)}",
+        f"Disk usage: space used: {format_bytes(used, wish.is_human)} of {format_bytes(size, wish.is_human)}",
+        f"Disk usage: space free: {format_bytes(avail, wish.is_human)} of {format_bytes(size, wish.is_human)}",
         f"Disk usage: lowest: {min(shares):.2%}, highest: {max(shares):.2%}, avg: {average:.2%}",
     ]
     for count, title, is_highest in ((wish.top, "TOP", True), (wish.lowest, "LOWEST", False)):
@@ -215,17 +217,17 @@ def diskusage(given: Given, wish: Wish) -> Result:
         "size": size, "used": used, "avail": avail, "lowest": min(shares), "highest": max(shares), "average": average,
         "disks": [disk._asdict() for disk in sorted(disks, key=lambda disk: (disk.host, disk.device))],
     }  # fmt: skip
-    return Result(lines, value)
+    return ReconResult(lines, value)
 
 
-def _disk(host: Host, row: Mapping[str, object]) -> _DriveUsage | None:
+def _disk(host: ReconHost, row: Mapping[str, object]) -> _DriveUsage | None:
     """Parses one drive's usage. As in df, space that is reserved for root counts as neither used nor available."""
     size, used, avail = (number_at(row, key) for key in ("size", "used", "avail"))
     if not row.get("mounted") or size is None or used is None or avail is None or min(size, used, avail) < 0:
         return None
     if not used + avail:
         return None
-    return _DriveUsage(used / (used + avail), str(host), shown_text(row.get("device")), size, used, avail)
+    return _DriveUsage(used / (used + avail), str(host), sanitize_text(row.get("device")), size, used, avail)
 
 
 def _distribution(shares: list[float]) -> list[str]:
@@ -238,7 +240,7 @@ def _distribution(shares: list[float]) -> list[str]:
     ]
 
 
-def digests(given: Given, wish: Wish) -> Result:
+def digests(given: HostResponses, wish: ReconOptions) -> ReconResult:
     """Compares the hosts' files with the local ones by name. A host may have extra files, but must not lack any."""
     wrong: dict[str, list[str]] = {}
     for host, response in given.items():
@@ -249,22 +251,26 @@ def digests(given: Given, wish: Wish) -> Result:
             wrong[str(host)] = different
     lines = [f"!! {host}: {', '.join(names)}: different from the local copy" for host, names in wrong.items()]
     lines.append(_matched(len(given) - len(wrong), wish))
-    return Result(lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong))
+    return ReconResult(
+        lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong)
+    )
 
 
-def servers(given: Given, wish: Wish) -> Result:
+def servers(given: HostResponses, wish: ReconOptions) -> ReconResult:
     """Checks that the right type of server listens at each address, using the Server header (object-server/…)."""
     wrong = {}
     for host, response in given.items():
         reported = response.headers.get("server", "")
         if not reported.startswith(f"{wish.kind}-server/"):
-            wrong[str(host)] = shown_text(reported)
+            wrong[str(host)] = sanitize_text(reported)
     lines = [f"!! {host}: wrong server type: {reported or 'not reported'}" for host, reported in wrong.items()]
     lines.append(_matched(len(given) - len(wrong), wish))
-    return Result(lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong))
+    return ReconResult(
+        lines, {"matched": len(given) - len(wrong), "hosts": wish.hosts, "different": wrong}, bool(wrong)
+    )
 
 
-def ahead_s(answer: Answer, jitter_s: float) -> float | None:
+def ahead_s(answer: ReconResponse, jitter_s: float) -> float | None:
     """Returns how far a host's clock is ahead of the local one, from its response to /recon/time.
 
     The result is 0 if the host's time is between the local times before and after the request, within the jitter. It is
@@ -278,7 +284,7 @@ def ahead_s(answer: Answer, jitter_s: float) -> float | None:
     return remote_s - answer.ended_s if remote_s > answer.ended_s + jitter_s else 0
 
 
-def clocks(given: Given, wish: Wish) -> Result:
+def clocks(given: HostResponses, wish: ReconOptions) -> ReconResult:
     """Reports the hosts whose clocks differ from the local clock."""
     ahead: dict[str, float | None] = {}
     for host, response in given.items():
@@ -290,19 +296,19 @@ def clocks(given: Given, wish: Wish) -> Result:
         for host, off in ahead.items()
     ]
     lines.append(_matched(len(given) - len(ahead), wish))
-    return Result(lines, {"matched": len(given) - len(ahead), "hosts": wish.hosts, "off_s": ahead}, bool(ahead))
+    return ReconResult(lines, {"matched": len(given) - len(ahead), "hosts": wish.hosts, "off_s": ahead}, bool(ahead))
 
 
-def versions(given: Given, wish: Wish) -> Result:
+def versions(given: HostResponses, wish: ReconOptions) -> ReconResult:
     by_version: dict[str, list[str]] = {}
     for host, response in given.items():
         version = response.value.get("version") if isinstance(response.value, Mapping) else None
-        by_version.setdefault(shown_text(version or "unknown"), []).append(str(host))
+        by_version.setdefault(sanitize_text(version or "unknown"), []).append(str(host))
     lines = [f"{version}: {len(named)} hosts ({', '.join(named[:5])})" for version, named in sorted(by_version.items())]
-    return Result(lines, by_version)
+    return ReconResult(lines, by_version)
 
 
-def _matched(count: int, options: Wish) -> str:
+def _matched(count: int, options: ReconOptions) -> str:
     return f"{count}/{options.hosts} hosts matched, {options.hosts - count} error[s] while checking hosts."
 
 
@@ -318,21 +324,21 @@ def _when(seconds: float) -> str:
 
 
 CHECKS = (
-    Check("async", "async pendings", "/recon/async", async_pending, ("object",)),
-    Check("replication", "replication", "/recon/replication/{kind}", replication),
-    Check("updater", "updater times", "/recon/updater/{kind}", updater, ("container", "object")),
-    Check("auditor", "auditor stats", "/recon/auditor/{kind}", auditor),
-    Check("expirer", "expirer", "/recon/expirer/{kind}", expirer, ("object",)),
-    Check("sharding", "sharding", "/recon/sharding", sharding, ("container",)),
-    Check("unmounted", "unmounted drives", "/recon/unmounted", unmounted),
-    Check("diskusage", "disk usage", "/recon/diskusage", diskusage),
-    Check("load", "load averages", "/recon/load", load),
-    Check("quarantined", "quarantine", "/recon/quarantined", quarantined),
-    Check("md5", "ring md5sums", "/recon/ringmd5", digests),
-    Check("md5", "swift.conf md5sum", "/recon/swiftconfmd5", digests),
-    Check("validate-servers", "server type", "/", servers, method="OPTIONS"),
-    Check("sockstat", "sockets", "/recon/sockstat", sockstat),
-    Check("driveaudit", "drive-audit errors", "/recon/driveaudit", driveaudit),
-    Check("time", "clocks", "/recon/time", clocks),
-    Check("swift-versions", "versions", "/recon/version", versions),
+    ReconCheck("async", "async pendings", "/recon/async", async_pending, ("object",)),
+    ReconCheck("replication", "replication", "/recon/replication/{kind}", replication),
+    ReconCheck("updater", "updater times", "/recon/updater/{kind}", updater, ("container", "object")),
+    ReconCheck("auditor", "auditor stats", "/recon/auditor/{kind}", auditor),
+    ReconCheck("expirer", "expirer", "/recon/expirer/{kind}", expirer, ("object",)),
+    ReconCheck("sharding", "sharding", "/recon/sharding", sharding, ("container",)),
+    ReconCheck("unmounted", "unmounted drives", "/recon/unmounted", unmounted),
+    ReconCheck("diskusage", "disk usage", "/recon/diskusage", diskusage),
+    ReconCheck("load", "load averages", "/recon/load", load),
+    ReconCheck("quarantined", "quarantine", "/recon/quarantined", quarantined),
+    ReconCheck("md5", "ring md5sums", "/recon/ringmd5", digests),
+    ReconCheck("md5", "swift.conf md5sum", "/recon/swiftconfmd5", digests),
+    ReconCheck("validate-servers", "server type", "/", servers, method="OPTIONS"),
+    ReconCheck("sockstat", "sockets", "/recon/sockstat", sockstat),
+    ReconCheck("driveaudit", "drive-audit errors", "/recon/driveaudit", driveaudit),
+    ReconCheck("time", "clocks", "/recon/time", clocks),
+    ReconCheck("swift-versions", "versions", "/recon/version", versions),
 )

@@ -16,8 +16,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from objstore.cli.recon.checks import CHECKS, Check, Wish
-from objstore.cli.recon.hosts import Answers, Host, ask_all, hosts, shown_text
+from objstore.cli.recon.checks import CHECKS, ReconCheck, ReconOptions
+from objstore.cli.recon.hosts import ReconHost, ReconResponses, hosts, query_hosts, sanitize_text
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.config.cluster import load_cluster
@@ -98,17 +98,21 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(str(error)) from None
     if not targets:
         raise CommandError("no host matches; check --region, --zone and --policy")
-    options = Wish(
+    options = ReconOptions(
         arguments.kind, len(targets), arguments.human_readable, arguments.top, arguments.lowest, arguments.jitter
     )
     if not arguments.json:
         terminal.say(f"{_RULE}\n--> Starting reconnaissance on {len(targets)} hosts ({arguments.kind})\n{_RULE}")
-    responses = ask_all(targets, [check.question(arguments.kind) for check in checks], arguments.timeout)
+    responses = query_hosts(targets, [check.question(arguments.kind) for check in checks], arguments.timeout)
     return _print_results(checks, responses, options, arguments, terminal)
 
 
 def _print_results(
-    checks: Sequence[Check], responses: Answers, options: Wish, arguments: argparse.Namespace, terminal: Terminal
+    checks: Sequence[ReconCheck],
+    responses: ReconResponses,
+    options: ReconOptions,
+    arguments: argparse.Namespace,
+    terminal: Terminal,
 ) -> int:
     values: dict[str, object] = {}
     errors: list[dict[str, str]] = []
@@ -124,7 +128,7 @@ def _print_results(
         if not arguments.json:
             terminal.say(f"[{time.strftime('%Y-%m-%d %H:%M:%S')}] Checking {check.title}")
             for host, problem in failed.items():
-                terminal.say(f"-> {host}: {shown_text(problem)}")
+                terminal.say(f"-> {host}: {sanitize_text(problem)}")
             for line in [*result.lines, _RULE]:
                 terminal.say(line)
     if arguments.json:
@@ -133,11 +137,11 @@ def _print_results(
     return FAILED if is_wrong else OK
 
 
-def _error(host: Host, check: Check, problem: str) -> dict[str, str]:
-    return {"host": str(host), "check": check.title, "problem": shown_text(problem)}
+def _error(host: ReconHost, check: ReconCheck, problem: str) -> dict[str, str]:
+    return {"host": str(host), "check": check.title, "problem": sanitize_text(problem)}
 
 
-def _checks(arguments: argparse.Namespace) -> list[Check]:
+def _checks(arguments: argparse.Namespace) -> list[ReconCheck]:
     selected = set(_OPTIONS) if arguments.all else set(arguments.checks or ())
     if not selected:
         raise CommandError("expected a check, such as -r or --all; see --help", code=USAGE)
@@ -169,7 +173,7 @@ def _rings(arguments: argparse.Namespace) -> list[Path]:
     return found or [swift_dir / f"{arguments.kind}.ring.gz"]
 
 
-def _local_digests(check: Check, swift_dir: Path) -> dict[str, str]:
+def _local_digests(check: ReconCheck, swift_dir: Path) -> dict[str, str]:
     files: list[Path] = []
     if check.path == "/recon/ringmd5":
         files = sorted(swift_dir.expanduser().glob("*.ring.gz"))

@@ -17,32 +17,32 @@ from objstore.http.client.api import ConnectionPool, PeerError, request
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
-AT_ONCE = 200
+CONCURRENCY = 200
 BODY_MAX = 8 << 20
 """The limit on a response body. /recon/mounted stays far below it even with thousands of mounts."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Host:
+class ReconHost:
     """The address of a storage server in a ring."""
 
     ip: str
     port: int
 
     def __str__(self) -> str:
-        return shown((self.ip, self.port))
+        return format_address((self.ip, self.port))
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class ReconQuery:
     path: str
     method: str = "GET"
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ReconResponse:
     """One host's response to a query.
 
     value: The parsed JSON, or None if the response is not JSON.
@@ -57,14 +57,14 @@ class Answer:
     ended_s: float = 0.0
 
 
-Answers = Mapping[Host, Mapping[Question, Answer]]
+ReconResponses = Mapping[ReconHost, Mapping[ReconQuery, ReconResponse]]
 
 
-def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = None) -> list[Host]:
+def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = None) -> list[ReconHost]:
     """Returns the servers of all drives in the rings, optionally in one region or zone. Raises RingFileError."""
     return sorted(
         {
-            Host(device.ip, device.port)
+            ReconHost(device.ip, device.port)
             for path in rings
             for device in load(path).devices
             if device is not None and region in (None, device.region) and zone in (None, device.zone)
@@ -72,21 +72,21 @@ def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = N
     )
 
 
-def ask_all(asked: Sequence[Host], questions: Sequence[Question], timeout_s: float) -> Answers:
+def query_hosts(asked: Sequence[ReconHost], questions: Sequence[ReconQuery], timeout_s: float) -> ReconResponses:
     """Sends every query to every host.
 
     timeout_s applies to each query, and a host that exceeds it gets no further ones.
     """
     pool = ConnectionPool(idle_per_address=1)
     left = deque(asked)
-    found: dict[Host, dict[Question, Answer]] = {}
+    found: dict[ReconHost, dict[ReconQuery, ReconResponse]] = {}
 
     def work() -> None:
         while left:
             host = left.popleft()
             found[host] = _query_host(pool, host, questions, timeout_s)
 
-    tasks = [green.spawn(work) for _ in range(min(AT_ONCE, len(asked)))]
+    tasks = [green.spawn(work) for _ in range(min(CONCURRENCY, len(asked)))]
     for task in tasks:
         task.join()
     pool.close()
@@ -94,13 +94,13 @@ def ask_all(asked: Sequence[Host], questions: Sequence[Question], timeout_s: flo
 
 
 def _query_host(
-    pool: ConnectionPool, host: Host, queries: Sequence[Question], timeout_s: float
-) -> dict[Question, Answer]:
-    responses: dict[Question, Answer] = {}
+    pool: ConnectionPool, host: ReconHost, queries: Sequence[ReconQuery], timeout_s: float
+) -> dict[ReconQuery, ReconResponse]:
+    responses: dict[ReconQuery, ReconResponse] = {}
     failure = ""
     for query in queries:
         if failure:
-            responses[query] = Answer(problem=failure)
+            responses[query] = ReconResponse(problem=failure)
             continue
         begun_s = time.time()
         try:
@@ -108,13 +108,15 @@ def _query_host(
                 responses[query] = _send_query(pool, host, query, timeout_s, begun_s)
         except (PeerError, green.TimedOut, OSError) as error:
             failure = "did not respond in time" if isinstance(error, green.TimedOut) else str(error)
-            responses[query] = Answer(problem=failure)
+            responses[query] = ReconResponse(problem=failure)
         except ValueError as error:
-            responses[query] = Answer(problem=f"returned an unreadable response ({type(error).__name__})")
+            responses[query] = ReconResponse(problem=f"returned an unreadable response ({type(error).__name__})")
     return responses
 
 
-def _send_query(pool: ConnectionPool, host: Host, query: Question, timeout_s: float, begun_s: float) -> Answer:
+def _send_query(
+    pool: ConnectionPool, host: ReconHost, query: ReconQuery, timeout_s: float, begun_s: float
+) -> ReconResponse:
     headers = [("Host", str(host)), ("User-Agent", "objstore-recon"), ("Content-Length", "0")]
     head, body = request(
         pool, host.ip, host.port, query.method, query.path, headers,
@@ -122,9 +124,9 @@ def _send_query(pool: ConnectionPool, host: Host, query: Question, timeout_s: fl
     )  # fmt: skip
     ended_s = time.time()
     if head.status != HTTPStatus.OK:
-        return Answer(problem=f"returned {head.status} for {query.path}")
+        return ReconResponse(problem=f"returned {head.status} for {query.path}")
     is_json = head.headers.get("content-type", "").startswith("application/json")
-    return Answer(_parsed(body) if is_json else None, "", head.headers, begun_s, ended_s)
+    return ReconResponse(_parsed(body) if is_json else None, "", head.headers, begun_s, ended_s)
 
 
 def _parsed(body: bytes) -> object:
@@ -135,7 +137,7 @@ def _parsed(body: bytes) -> object:
         raise ValueError("nested too deep") from None
 
 
-def shown_text(text: object) -> str:
+def sanitize_text(text: object) -> str:
     """Returns text from a host as one printable line of limited length, so that it cannot move the terminal's
     cursor."""
     return "".join(each if each.isprintable() else "?" for each in str(text))[:200]

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Summary:
+class ReconSummary:
     """The statistics of one number across all hosts. low, high and average are None if no host reported it."""
 
     low: float | None
@@ -38,12 +38,12 @@ class Summary:
         }  # fmt: skip
 
 
-def summary(values: Sequence[float | None]) -> Summary:
+def summary(values: Sequence[float | None]) -> ReconSummary:
     """Summarizes one value per host, where None means that the host reported none."""
     reported = [value for value in values if value is not None]
     if not reported:
-        return Summary(None, None, None, 0, 0, len(values))
-    return Summary(
+        return ReconSummary(None, None, None, 0, 0, len(values))
+    return ReconSummary(
         min(reported),
         max(reported),
         sum(reported) / len(reported),
@@ -64,7 +64,7 @@ def number_at(value: object, *keys: str) -> float | None:
     return value
 
 
-def added_up(value: object, key: str) -> float | None:
+def sum_auditor_stat(value: object, key: str) -> float | None:
     """Returns an auditor statistic. If the statistics are broken down by drive or process, the parts are added."""
     here = number_at(value, key)
     if here is not None or not isinstance(value, Mapping):
@@ -73,7 +73,7 @@ def added_up(value: object, key: str) -> float | None:
     return sum(parts) if parts else None
 
 
-def bytes_shown(count: float, is_human: bool) -> str:
+def format_bytes(count: float, is_human: bool) -> str:
     if not is_human:
         return _number(count)
     for unit in ("B", "KiB", "MiB", "GiB", "TiB"):

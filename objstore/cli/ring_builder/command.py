@@ -17,10 +17,16 @@ from typing import TextIO
 from objstore.cli.ring_builder import devices, views
 from objstore.cli.ring_builder.files import RingFiles
 from objstore.cli.ring_builder.parser import DEFAULT_COMMAND, make_parser
-from objstore.cli.ring_builder.session import EXIT_ERROR, EXIT_OK, EXIT_WARNING, CommandError, Session
+from objstore.cli.ring_builder.session import (
+    EXIT_ERROR,
+    EXIT_OK,
+    EXIT_WARNING,
+    RingBuilderCommandError,
+    RingBuilderSession,
+)
 from objstore.cli.terminal import stop_writing
 from objstore.core.errors import DomainError
-from objstore.core.text_files import NotThisText
+from objstore.core.text_files import TextEncodingError
 from objstore.ring.builder.state import RebalanceReport, RingBuilder
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
@@ -51,7 +57,7 @@ def main(
     except SystemExit as end:  # argparse has printed the help (0) or a usage error (2).
         return EXIT_ERROR if end.code else EXIT_OK
     files = RingFiles.of(arguments.builder_file, Fs(), SystemClock())
-    session = Session(arguments, files, stdin, stdout, stderr)
+    session = RingBuilderSession(arguments, files, stdin, stdout, stderr)
     try:
         code = _run(arguments.command, session, files)
         stdout.flush()
@@ -59,14 +65,14 @@ def main(
     except BrokenPipeError:
         stop_writing()
         return EXIT_OK
-    except (CommandError, DomainError, NotThisText) as error:
+    except (RingBuilderCommandError, DomainError, TextEncodingError) as error:
         session.warn(f"error: {error}")
     except OSError as error:
         session.warn(f"error: {error.filename or files.builder}: {error.strerror or error}")
     return EXIT_ERROR
 
 
-def _run(command: str, session: Session, files: RingFiles) -> int:
+def _run(command: str, session: RingBuilderSession, files: RingFiles) -> int:
     if command in _READ_ONLY:
         return _READ_ONLY[command](session)
     with files.locked():
@@ -82,17 +88,17 @@ def _plain_arguments(argv: Sequence[str]) -> list[str]:
     return plain
 
 
-def _create(session: Session) -> int:
+def _create(session: RingBuilderSession) -> int:
     arguments, files = session.arguments, session.files
     builder = RingBuilder.create(arguments.part_power, arguments.replicas, arguments.min_part_hours)
     if files.builder.exists():
-        raise CommandError(f"{files.builder} exists already")
+        raise RingBuilderCommandError(f"{files.builder} exists already")
     files.save(builder)
     files.back_up(files.builder)
     return EXIT_OK
 
 
-def _rebalance(session: Session) -> int:
+def _rebalance(session: RingBuilderSession) -> int:
     arguments, files = session.arguments, session.files
     builder = files.load()
     version = builder.version
@@ -133,7 +139,7 @@ def _details(report: RebalanceReport) -> str:
     )
 
 
-def _print_text(session: Session, text: str) -> None:
+def _print_text(session: RingBuilderSession, text: str) -> None:
     """Prints a line, except with --json, where the report has the same information."""
     if not session.arguments.json:
         session.say(text)
@@ -149,7 +155,7 @@ def _is_worth_it(report: RebalanceReport, builder: RingBuilder) -> bool:
     )
 
 
-def _unchanged_reason(session: Session, builder: RingBuilder, report: RebalanceReport) -> str:
+def _unchanged_reason(session: RingBuilderSession, builder: RingBuilder, report: RebalanceReport) -> str:
     wait_s = builder.seconds_until_moves(session.files.now_s())
     if wait_s and (report.misplaced_count or report.surplus_count):
         return (
@@ -193,7 +199,7 @@ def _report_dict(report: RebalanceReport, builder: RingBuilder, is_saved: bool) 
     }
 
 
-def _set_replicas(session: Session) -> int:
+def _set_replicas(session: RingBuilderSession) -> int:
     builder = session.files.load()
     builder.set_replicas(session.arguments.replicas)
     session.files.save(builder)
@@ -201,12 +207,14 @@ def _set_replicas(session: Session) -> int:
     return EXIT_OK
 
 
-def _set_overload(session: Session) -> int:
+def _set_overload(session: RingBuilderSession) -> int:
     text = session.arguments.overload
     try:
         overload = float(text[:-1]) / 100 if text.endswith("%") else float(text)
     except ValueError:
-        raise CommandError(f"overload is {text!r}: expected a factor like 0.1 or a percentage like 10%") from None
+        raise RingBuilderCommandError(
+            f"overload is {text!r}: expected a factor like 0.1 or a percentage like 10%"
+        ) from None
     builder = session.files.load()
     builder.set_overload(overload)
     session.files.save(builder)
@@ -217,7 +225,7 @@ def _set_overload(session: Session) -> int:
     return EXIT_OK
 
 
-def _set_min_part_hours(session: Session) -> int:
+def _set_min_part_hours(session: RingBuilderSession) -> int:
     builder = session.files.load()
     builder.set_min_part_hours(session.arguments.hours)
     session.files.save(builder)
@@ -225,7 +233,7 @@ def _set_min_part_hours(session: Session) -> int:
     return EXIT_OK
 
 
-def _pretend(session: Session) -> int:
+def _pretend(session: RingBuilderSession) -> int:
     builder = session.files.load()
     builder.pretend_min_part_hours_passed()
     session.files.save(builder)
@@ -233,11 +241,11 @@ def _pretend(session: Session) -> int:
     return EXIT_OK
 
 
-def _write_ring(session: Session) -> int:
+def _write_ring(session: RingBuilderSession) -> int:
     arguments, files = session.arguments, session.files
     builder = files.load()
     if arguments.format_version == 1 and arguments.dev_id_bytes != 2:
-        raise CommandError("--dev-id-bytes needs --format-version 2: version 1 has ids of 2 bytes")
+        raise RingBuilderCommandError("--dev-id-bytes needs --format-version 2: version 1 has ids of 2 bytes")
     files.save_ring(builder, arguments.format_version, arguments.dev_id_bytes)
     files.back_up(files.ring)
     session.say(f"{files.ring} written: version {builder.version}, format {arguments.format_version}")
@@ -247,10 +255,10 @@ def _write_ring(session: Session) -> int:
     return EXIT_OK
 
 
-def _write_builder(session: Session) -> int:
+def _write_builder(session: RingBuilderSession) -> int:
     files = session.files
     if files.builder.exists():
-        raise CommandError(
+        raise RingBuilderCommandError(
             f"{files.builder} exists already; it is not overwritten, because a ring has less information "
             "than its builder"
         )
@@ -264,7 +272,7 @@ def _write_builder(session: Session) -> int:
     return EXIT_OK
 
 
-Command = Callable[[Session], int]
+Command = Callable[[RingBuilderSession], int]
 _READ_ONLY: dict[str, Command] = {
     "show": views.show,
     "search": devices.search,

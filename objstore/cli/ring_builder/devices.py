@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from objstore.cli.ring_builder.parser import DEVICE_OPTIONS
-from objstore.cli.ring_builder.session import EXIT_OK, CommandError, Session, table
+from objstore.cli.ring_builder.session import EXIT_OK, RingBuilderCommandError, RingBuilderSession, table
 from objstore.cli.ring_builder.views import device_dicts, device_table, device_text
 from objstore.ring.builder.device_search import DeviceSearch, found, parsed_search
 from objstore.ring.builder.new_device import NewDevice, normal_host, parsed_device, parsed_info
@@ -20,7 +20,7 @@ Value = TypeVar("Value")
 _REQUIRED = ("zone", "ip", "port", "device", "weight")
 
 
-def add(session: Session) -> int:
+def add(session: RingBuilderSession) -> int:
     new_devices = _new_devices(session)
     builder = session.files.load()
     for new in new_devices:
@@ -32,19 +32,19 @@ def add(session: Session) -> int:
     return EXIT_OK
 
 
-def _new_devices(session: Session) -> list[NewDevice]:
+def _new_devices(session: RingBuilderSession) -> list[NewDevice]:
     options = _device_options(session)
     if not options:
         return [_parsed(partial(parsed_device, device, weight)) for device, weight in _pairs(session, float, "weight")]
     if session.arguments.pairs:
-        raise CommandError("describe devices by text or by options, not both")
+        raise RingBuilderCommandError("describe devices by text or by options, not both")
     missing = [f"--{name}" for name in _REQUIRED if name not in options]
     if missing:
-        raise CommandError(f"missing {', '.join(missing)}")
+        raise RingBuilderCommandError(f"missing {', '.join(missing)}")
     return [NewDevice(**options)]
 
 
-def search(session: Session) -> int:
+def search(session: RingBuilderSession) -> int:
     builder = session.files.load()
     devices = _found(session, builder, _searches(session, session.arguments.searches))
     if session.arguments.json:
@@ -54,10 +54,10 @@ def search(session: Session) -> int:
     return EXIT_OK
 
 
-def list_parts(session: Session) -> int:
+def list_parts(session: RingBuilderSession) -> int:
     builder = session.files.load()
     if builder.rows is None:
-        raise CommandError("the ring has no assignments yet: rebalance it first")
+        raise RingBuilderCommandError("the ring has no assignments yet: rebalance it first")
     wanted = {device.id for device in _found(session, builder, _searches(session, session.arguments.searches))}
     matches: dict[int, int] = {}
     for row in builder.rows:
@@ -73,19 +73,19 @@ def list_parts(session: Session) -> int:
     return EXIT_OK
 
 
-def set_weight(session: Session) -> int:
+def set_weight(session: RingBuilderSession) -> int:
     return _change(session, float, "weight")
 
 
-def set_region(session: Session) -> int:
+def set_region(session: RingBuilderSession) -> int:
     return _change(session, int, "region")
 
 
-def set_zone(session: Session) -> int:
+def set_zone(session: RingBuilderSession) -> int:
     return _change(session, int, "zone")
 
 
-def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
+def _change(session: RingBuilderSession, kind: Callable[[str], Any], field: str) -> int:
     """Changes one field of the matching devices.
 
     The arguments are either pairs of <search> <value>, or search options with the value as the only positional argument
@@ -100,7 +100,7 @@ def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
         elif field in options:
             value = options.pop(field)
         else:
-            raise CommandError(f"the new {field} is missing; give it after the search")
+            raise RingBuilderCommandError(f"the new {field} is missing; give it after the search")
         pairs = [([_search_of(options)], value)]
     else:
         pairs = [([_parsed_search(text)], value) for text, value in _pairs(session, kind, field)]
@@ -114,7 +114,7 @@ def _change(session: Session, kind: Callable[[str], Any], field: str) -> int:
     return EXIT_OK
 
 
-def set_info(session: Session) -> int:
+def set_info(session: RingBuilderSession) -> int:
     builder = session.files.load()
     arguments = session.arguments
     changes = {
@@ -127,7 +127,7 @@ def set_info(session: Session) -> int:
         pairs = [(_searches(session, arguments.pairs), changes)]
     else:
         if _device_options(session):
-            raise CommandError("no change was specified; use --change-ip, --change-port, …")
+            raise RingBuilderCommandError("no change was specified; use --change-ip, --change-port, …")
         pairs = [([_parsed_search(text)], info) for text, info in _pairs(session, parsed_info, "info")]
     for searches, info in pairs:
         devices = _found(session, builder, searches)
@@ -140,7 +140,7 @@ def set_info(session: Session) -> int:
     return EXIT_OK
 
 
-def remove(session: Session) -> int:
+def remove(session: RingBuilderSession) -> int:
     builder = session.files.load()
     devices = _found(session, builder, _searches(session, session.arguments.searches))
     _confirm(session, devices, "remove")
@@ -154,7 +154,7 @@ def remove(session: Session) -> int:
 # Arguments
 
 
-def _device_options(session: Session) -> dict[str, Any]:
+def _device_options(session: RingBuilderSession) -> dict[str, Any]:
     """Returns the device options that were given, such as --id and --ip. A value is an int, a str or a float."""
     return {
         name: value
@@ -166,11 +166,11 @@ def _device_options(session: Session) -> dict[str, Any]:
 def _search_of(options: dict[str, Any]) -> DeviceSearch:
     search = DeviceSearch(**options)
     if search.is_empty():
-        raise CommandError("no devices were specified; give a search or options like --ip")
+        raise RingBuilderCommandError("no devices were specified; give a search or options like --ip")
     return search
 
 
-def _searches(session: Session, texts: Sequence[str]) -> list[DeviceSearch]:
+def _searches(session: RingBuilderSession, texts: Sequence[str]) -> list[DeviceSearch]:
     searches = [_parsed_search(text) for text in texts]
     options = _device_options(session)
     if options or not searches:
@@ -186,13 +186,13 @@ def _parsed(parse: Callable[[], Value]) -> Value:
     try:
         return parse()
     except ValueError as error:
-        raise CommandError(str(error)) from None
+        raise RingBuilderCommandError(str(error)) from None
 
 
-def _pairs(session: Session, kind: Callable[[str], Value], field: str) -> list[tuple[str, Value]]:
+def _pairs(session: RingBuilderSession, kind: Callable[[str], Value], field: str) -> list[tuple[str, Value]]:
     words = session.arguments.pairs
     if not words or len(words) % 2:
-        raise CommandError(f"expected pairs of a device and its {field}; see --help")
+        raise RingBuilderCommandError(f"expected pairs of a device and its {field}; see --help")
     return [(words[n], _converted(kind, field, words[n + 1])) for n in range(0, len(words), 2)]
 
 
@@ -201,23 +201,23 @@ def _converted(kind: Callable[[str], Value], field: str, text: str) -> Value:
         return kind(text)
     except ValueError as error:
         reason = str(error) if kind is parsed_info else "expected a number"
-        raise CommandError(f"{field} is {text!r}: {reason}") from None
+        raise RingBuilderCommandError(f"{field} is {text!r}: {reason}") from None
 
 
 def _only(words: Sequence[str], field: str) -> str:
     if len(words) != 1:
-        raise CommandError(f"with options as the search, give one {field}")
+        raise RingBuilderCommandError(f"with options as the search, give one {field}")
     return words[0]
 
 
-def _found(session: Session, builder: RingBuilder, searches: Sequence[DeviceSearch]) -> list[Device]:
+def _found(session: RingBuilderSession, builder: RingBuilder, searches: Sequence[DeviceSearch]) -> list[Device]:
     devices = list(found(builder.live_devices(), searches))
     if not devices:
-        raise CommandError("no device matches")
+        raise RingBuilderCommandError("no device matches")
     return devices
 
 
-def _confirm(session: Session, devices: Sequence[Device], what: str) -> None:
+def _confirm(session: RingBuilderSession, devices: Sequence[Device], what: str) -> None:
     """Prompts for confirmation if more than one device matches.
 
     Raises RingBuilderCommandError if the operator declines.
@@ -228,4 +228,4 @@ def _confirm(session: Session, devices: Sequence[Device], what: str) -> None:
     for device in devices:
         session.say(f"    {device_text(device)}")
     if not session.confirm(f"Are you sure you want to {what} these {len(devices)} devices?"):
-        raise CommandError("not confirmed: nothing was changed")
+        raise RingBuilderCommandError("not confirmed: nothing was changed")

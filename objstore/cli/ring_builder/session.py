@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from typing import Any, TextIO
 
 from objstore.cli.ring_builder.files import RingFiles
-from objstore.cli.terminal import says_yes
+from objstore.cli.terminal import read_confirmation
 
 EXIT_OK = 0
 EXIT_WARNING = 1
 EXIT_ERROR = 2
 
 
-class CommandError(Exception):
+class RingBuilderCommandError(Exception):
     """An error that ends a command with exit code 2 before anything is changed.
 
     The message is shown to the operator.
@@ -24,7 +24,7 @@ class CommandError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
+class RingBuilderSession:
     arguments: argparse.Namespace
     files: RingFiles
     stdin: TextIO
@@ -46,7 +46,7 @@ class Session:
         """Prompts for confirmation. Any input other than yes, including end of input, means no."""
         self.stdout.write(f"{question} (y/N) ")
         self.stdout.flush()
-        return says_yes(self.stdin)
+        return read_confirmation(self.stdin)
 
 
 def table(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:

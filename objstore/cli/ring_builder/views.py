@@ -7,7 +7,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.cli.ring_builder.session import EXIT_ERROR, EXIT_OK, EXIT_WARNING, CommandError, Session, table
+from objstore.cli.ring_builder.session import (
+    EXIT_ERROR,
+    EXIT_OK,
+    EXIT_WARNING,
+    RingBuilderCommandError,
+    RingBuilderSession,
+    table,
+)
 from objstore.ring.builder.dispersion import TierDispersion, device_balance, dispersion_percent, tier_dispersions
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.device_fields import fields_of
@@ -16,7 +23,7 @@ from objstore.ring.model import Device
 _TIER_PREFIXES = ("r", "z", "-", "/")
 
 
-def show(session: Session) -> int:
+def show(session: RingBuilderSession) -> int:
     builder = session.files.load()
     summary = _summary(session, builder)
     devices = list(builder.live_devices())
@@ -39,7 +46,7 @@ def show(session: Session) -> int:
     return EXIT_OK
 
 
-def _summary(session: Session, builder: RingBuilder) -> dict[str, Any]:
+def _summary(session: RingBuilderSession, builder: RingBuilder) -> dict[str, Any]:
     devices = list(builder.live_devices())
     return {
         "version": builder.version,
@@ -109,7 +116,7 @@ def device_table(builder: RingBuilder, devices: Iterable[Device]) -> str:
     return table(headings, rows)
 
 
-def validate(session: Session) -> int:
+def validate(session: RingBuilderSession) -> int:
     """Checks that the assignment table is consistent with the settings. Loading the builder has checked the rest."""
     builder = session.files.load()
     errors, warnings = _findings(builder)
@@ -146,15 +153,17 @@ def _findings(builder: RingBuilder) -> tuple[list[str], list[str]]:
     return errors, warnings
 
 
-def dispersion(session: Session) -> int:
+def dispersion(session: RingBuilderSession) -> int:
     arguments = session.arguments
     try:
         pattern = re.compile(arguments.tier or "")
     except re.error as error:
-        raise CommandError(f"tier is {arguments.tier!r}, which is not a regular expression: {error}") from None
+        raise RingBuilderCommandError(
+            f"tier is {arguments.tier!r}, which is not a regular expression: {error}"
+        ) from None
     builder = session.files.load()
     if builder.rows is None:
-        raise CommandError("the ring has no assignments yet: rebalance it first")
+        raise RingBuilderCommandError("the ring has no assignments yet: rebalance it first")
     saved_graph = dict(builder.graph)
     builder.recalculate_dispersion()
     if arguments.recalculate and builder.graph != saved_graph:
@@ -238,7 +247,7 @@ def _tier_table(tiers: list[TierDispersion]) -> str:
     return table(headings, rows)
 
 
-def version(session: Session) -> int:
+def version(session: RingBuilderSession) -> int:
     builder = session.files.load()
     if session.arguments.json:
         session.say_json({"version": builder.version, "id": builder.id})

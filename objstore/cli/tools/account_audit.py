@@ -18,9 +18,9 @@ from itertools import islice
 from pathlib import Path
 from urllib.parse import unquote
 
-from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, typed
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
 from objstore.cli.tool import tool_main, tool_parser
-from objstore.cli.tools.replica_probe import Survey, tool_client, where
+from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import load_cluster
 from objstore.core.http.headers import title
@@ -30,7 +30,7 @@ from objstore.http.client.api import ConnectionPool, PeerError
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import RingFileError
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_change import REPLICATION
@@ -46,21 +46,21 @@ Names are percent-encoded, as in URLs.
 Exit codes: 0 all replicas exist and match; 1 a replica is missing or differs, or a server did not respond;
 2 usage error; 78 the rings or swift.conf cannot be used.
 """
-ANSWER_TIMEOUT_S = 30.0
+RESPONSE_TIMEOUT_S = 30.0
 _BATCH = 1000
 _PIECE_BYTES = 1 << 16
 _Names = tuple[str, ...]
 
 
 @dataclass(slots=True)
-class Audit:
+class AccountAudit:
     """One run of the audit.
 
     downloads: Whether bodies are downloaded and verified against their ETag.
     checked: The number of accounts, containers and objects that were checked.
     """
 
-    survey: Survey
+    survey: ReplicaProbe
     concurrency: int
     downloads: bool
     checked: Counter[str] = field(default_factory=Counter)
@@ -125,7 +125,7 @@ class Audit:
             for reply in found:
                 self._download(names, reply.node, _bare_etag(reply.headers.get("etag", "")), policy_index)
 
-    def _download(self, names: _Names, node: Node, etag: str, policy_index: int) -> None:
+    def _download(self, names: _Names, node: ReplicaLocation, etag: str, policy_index: int) -> None:
         ring = self.survey.ring(policy_directory("object", policy_index))
         partition = ring.partition(self.survey.cluster.secrets.digest(*names))
         target = quoted(f"/{node.name}/{partition}/{'/'.join(names)}")
@@ -134,11 +134,11 @@ class Audit:
         headers += [(title(REPLICATION), "true"), ("User-Agent", "account-audit"), ("Content-Length", "0")]
         digest = hashlib.md5(usedforsecurity=False)
         try:
-            connection = self._pool.connect_new(ip, port, ANSWER_TIMEOUT_S)
+            connection = self._pool.connect_new(ip, port, RESPONSE_TIMEOUT_S)
             try:
-                connection.send_request("GET", target, headers, b"", timeout_s=ANSWER_TIMEOUT_S)
-                head = connection.read_head(ANSWER_TIMEOUT_S)
-                while piece := connection.read_some(_PIECE_BYTES, ANSWER_TIMEOUT_S):
+                connection.send_request("GET", target, headers, b"", timeout_s=RESPONSE_TIMEOUT_S)
+                head = connection.read_head(RESPONSE_TIMEOUT_S)
+                while piece := connection.read_some(_PIECE_BYTES, RESPONSE_TIMEOUT_S):
                     digest.update(piece)
             finally:
                 connection.close()
@@ -150,7 +150,9 @@ class Audit:
         elif digest.hexdigest() != etag:
             self.survey.note(names, node, f"the MD5 of the body is {digest.hexdigest()}, but the ETag is {etag}")
 
-    def _note_absent(self, names: _Names, what: str, listed_by: Iterable[Node], responsive: Sequence[Node]) -> None:
+    def _note_absent(
+        self, names: _Names, what: str, listed_by: Iterable[ReplicaLocation], responsive: Sequence[ReplicaLocation]
+    ) -> None:
         present = set(listed_by)
         for node in responsive:
             if node not in present:
@@ -194,13 +196,13 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    paths = [parsed(text) for text in (arguments.names or _lines_of_stdin())]
+    paths = [parse_path(text) for text in (arguments.names or _lines_of_stdin())]
     if not paths:
         raise CommandError("specify an account, or pass names on standard input; see --help", code=USAGE)
     cluster = load_cluster(arguments.ring_dir)
     with calling_as(identity_of(cluster)):
-        survey = Survey(cluster, tool_client("account-audit", ANSWER_TIMEOUT_S))
-        audit = Audit(survey, arguments.concurrency, arguments.download)
+        survey = ReplicaProbe(cluster, tool_client("account-audit", RESPONSE_TIMEOUT_S))
+        audit = AccountAudit(survey, arguments.concurrency, arguments.download)
     try:
         for names in paths:
             audit.audit(names)
@@ -210,7 +212,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     return FAILED if survey.problems else OK
 
 
-def _print_report(audit: Audit, arguments: argparse.Namespace, terminal: Terminal) -> None:
+def _print_report(audit: AccountAudit, arguments: argparse.Namespace, terminal: Terminal) -> None:
     problems = audit.survey.problems
     if arguments.json:
         checked = {kind: audit.checked[kind] for kind in ("accounts", "containers", "objects")}
@@ -229,7 +231,7 @@ def _print_report(audit: Audit, arguments: argparse.Namespace, terminal: Termina
             raise CommandError(f"{arguments.errors}: cannot be written ({error.strerror})") from None
 
 
-def parsed(text: str) -> _Names:
+def parse_path(text: str) -> _Names:
     """Splits a path such as /v1/account/container/object or account/container into names. Raises CommandError."""
     names = tuple(unquote(text, errors="surrogateescape").strip("\n").lstrip("/").split("/", 3))
     if names[0] in ("v1", "v1.0"):
@@ -245,7 +247,7 @@ def parsed(text: str) -> _Names:
 
 def _lines_of_stdin() -> Iterator[str]:
     if sys.stdin is not None and not sys.stdin.isatty():
-        yield from (line for line in typed(sys.stdin.read).split("\n") if line.strip())
+        yield from (line for line in decode_input(sys.stdin.read).split("\n") if line.strip())
 
 
 def _bare_etag(etag: str) -> str:

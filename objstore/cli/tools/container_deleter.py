@@ -146,7 +146,7 @@ def _pages(client: InternalClient, path: str, arguments: argparse.Namespace) -> 
 
 def _print_result(queue: _Queue, arguments: argparse.Namespace, terminal: Terminal, problem: str = "") -> int:
     if problem:
-        terminal.complain(f"{problem}; resume with: --marker {json.dumps(queue.last or arguments.marker)}")
+        terminal.report_problem(f"{problem}; resume with: --marker {json.dumps(queue.last or arguments.marker)}")
     if arguments.json:
         terminal.say(json.dumps({"queued": queue.count, "last": queue.last, "is_complete": not problem}))
     else:

@@ -23,7 +23,7 @@ from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.db.location import epoch_of
 from objstore.db.maintenance.snapshot import NotADatabase, Row, Snapshot, read_snapshot
 from objstore.ring.formats.ring_file import RingFileError, load
-from objstore.wire.shard_range import State
+from objstore.wire.shard_range import ShardState
 
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
 SHARDS_SHOWN = 5
@@ -54,7 +54,7 @@ _POINTS = {f"x_container_sync_point{n}": f"X-Container-Sync-Point {n}" for n in 
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class DatabaseFileInfo:
     """The result of inspecting a database file.
 
     `placed` is its ring location, or None without swift.conf and the ring.
@@ -63,7 +63,7 @@ class Found:
     path: Path
     snapshot: Snapshot
     policies: Policies | None
-    placed: get_nodes.Placed | None
+    placed: get_nodes.PartitionLocation | None
     problems: tuple[str, ...]
 
     @property
@@ -141,14 +141,14 @@ def _run(kind: str, arguments: argparse.Namespace, terminal: Terminal) -> int:
     else:
         terminal.say("\n".join(_lines(found, arguments)))
     for problem in found.problems:
-        terminal.complain(f"{path}: {problem}")
+        terminal.report_problem(f"{path}: {problem}")
     return FAILED if found.problems else OK
 
 
-def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only: bool) -> Found:
+def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only: bool) -> DatabaseFileInfo:
     """Adds the ring location to a snapshot. An explicit swift_dir must be usable, but /etc/swift may be missing."""
     if is_stat_only or (swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists()):
-        return Found(path, snapshot, None, None, ())
+        return DatabaseFileInfo(path, snapshot, None, None, ())
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
     try:
         cluster = load_cluster(swift_dir)
@@ -162,8 +162,8 @@ def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only
     problems = [] if path.parent.name == digest.hex() else [f"the file is misplaced: its name hashes to {digest.hex()}"]
     if len(path.parents) > 2 and path.parents[2].name != str(partition):
         problems.append(f"the file belongs in partition {partition}")
-    placed = get_nodes.placed(snapshot.names, partition, digest.hex(), snapshot.kind, 0, ring)
-    return Found(path, snapshot, cluster.policies, placed, tuple(problems))
+    placed = get_nodes.locate_partition(snapshot.names, partition, digest.hex(), snapshot.kind, 0, ring)
+    return DatabaseFileInfo(path, snapshot, cluster.policies, placed, tuple(problems))
 
 
 def _metadata(snapshot: Snapshot, drops_prefixes: bool) -> dict[str, dict[str, str]]:
@@ -180,7 +180,7 @@ def _metadata(snapshot: Snapshot, drops_prefixes: bool) -> dict[str, dict[str, s
     return grouped
 
 
-def _as_json(found: Found, drops_prefixes: bool) -> dict[str, object]:
+def _as_json(found: DatabaseFileInfo, drops_prefixes: bool) -> dict[str, object]:
     snapshot = found.snapshot
     output: dict[str, object] = {
         "path": str(found.path),
@@ -203,7 +203,7 @@ def _as_json(found: Found, drops_prefixes: bool) -> dict[str, object]:
     return output
 
 
-def _lines(found: Found, arguments: argparse.Namespace) -> list[str]:
+def _lines(found: DatabaseFileInfo, arguments: argparse.Namespace) -> list[str]:
     snapshot, stat = found.snapshot, found.snapshot.stat
     lines = [f"Path: /{'/'.join(snapshot.names)}"]
     lines += [f"  {title}: {name}" for title, name in zip(("Account", "Container"), snapshot.names, strict=False)]
@@ -229,7 +229,7 @@ def _lines(found: Found, arguments: argparse.Namespace) -> list[str]:
     return lines
 
 
-def _policy_lines(found: Found) -> Iterator[str]:
+def _policy_lines(found: DatabaseFileInfo) -> Iterator[str]:
     for row in found.snapshot.policies:
         counts = " ".join(f"{name}={row[name]}" for name in _COUNTS if name in row)
         yield f"  Policy {_policy(row['storage_policy_index'], found.policies)}: {counts}"
@@ -245,7 +245,7 @@ def _sync_lines(direction: str, rows: tuple[Row, ...]) -> list[str]:
     return [f"{direction} Sync Points:", *(output or ["  none"])]
 
 
-def _shard_lines(found: Found, is_verbose: bool) -> Iterator[str]:
+def _shard_lines(found: DatabaseFileInfo, is_verbose: bool) -> Iterator[str]:
     ranges = list(found.snapshot.shard_ranges) if is_verbose else found.live_ranges
     yield f"Sharding State: {found.state}"
     if not ranges:
@@ -262,7 +262,7 @@ def _shard_lines(found: Found, is_verbose: bool) -> Iterator[str]:
 def _state(row: Mapping[str, object]) -> str:
     value = row["state"]
     try:
-        return f"{State(int(str(value))).name.lower()} ({value})"
+        return f"{ShardState(int(str(value))).name.lower()} ({value})"
     except ValueError:
         return str(value)
 

@@ -39,7 +39,7 @@ _BLOCK = Path("/sys/class/block")
 
 
 @dataclass(slots=True)
-class Disk:
+class MountedDrive:
     """A mounted drive.
 
     path: The mount point.
@@ -71,12 +71,12 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         booted = now - timedelta(seconds=procfs.uptime_s())
         mounts = procfs.mounts()
     except OSError as error:
-        terminal.complain(f"{error.filename}: cannot be read ({error.strerror})")
+        terminal.report_problem(f"{error.filename}: cannot be read ({error.strerror})")
         return FAILED
-    disks = disks_below(settings.device_dir, mounts)
+    disks = drives_below(settings.device_dir, mounts)
     counts, unreadable = count_errors(settings, patterns, now, booted)
     may_unmount = settings.unmount_failed_device and not arguments.dry_run
-    problems = [*unreadable, *judge(disks, counts, settings.error_limit, unmount if may_unmount else None)]
+    problems = [*unreadable, *evaluate_drives(disks, counts, settings.error_limit, unmount if may_unmount else None)]
     if not arguments.dry_run:
         problems += _write_recon(Path(settings.recon_cache_path), disks)
     if arguments.json:
@@ -87,15 +87,15 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
                 state = "unmounted" if disk.is_unmounted else "bad" if disk.is_bad else "below the limit"
                 terminal.say(f"{disk.path} ({disk.kernel_name}): {disk.errors} errors, {state}")
     for problem in problems:
-        terminal.complain(problem)
+        terminal.report_problem(problem)
     return FAILED if problems or any(disk.is_bad for disk in disks) else OK
 
 
-def disks_below(device_dir: str, mounts: Iterable[tuple[str, str]]) -> list[Disk]:
+def drives_below(device_dir: str, mounts: Iterable[tuple[str, str]]) -> list[MountedDrive]:
     """Returns the mounts directly below device_dir, sorted by path. Links such as /dev/mapper/… are resolved."""
     root = Path(device_dir).resolve()
     return sorted(
-        (Disk(where, Path(device).resolve().name) for device, where in mounts if Path(where).parent == root),
+        (MountedDrive(where, Path(device).resolve().name) for device, where in mounts if Path(where).parent == root),
         key=lambda disk: disk.path,
     )
 
@@ -122,8 +122,8 @@ def count_errors(
     return counts, problems
 
 
-def judge(
-    disks: Sequence[Disk],
+def evaluate_drives(
+    disks: Sequence[MountedDrive],
     counts: Mapping[str, int],
     limit: int,
     unmount: Callable[[str], str] | None,
@@ -166,7 +166,7 @@ def unmount(path: str) -> str:
     return "" if done.returncode == 0 else done.stderr.strip() or f"exit code {done.returncode}"
 
 
-def _write_recon(directory: Path, disks: Sequence[Disk]) -> list[str]:
+def _write_recon(directory: Path, disks: Sequence[MountedDrive]) -> list[str]:
     """Writes the results to the recon cache.
 
     Swift's tools read the sum in drive_audit_errors; the other key is our own.

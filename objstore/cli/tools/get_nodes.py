@@ -21,7 +21,7 @@ from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
 from objstore.core.policy import policy_directory
 from objstore.ring.formats.ring_file import RingFileError, load
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.request import of_policy
 
 _EXAMPLE = """\
@@ -39,7 +39,7 @@ DEFAULT_SWIFT_DIR = Path("/etc/swift")
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class PartitionLocation:
     """The location of a partition in one ring.
 
     names: The account, container and object, as far as they were given.
@@ -52,8 +52,8 @@ class Placed:
     hash_hex: str
     kind: str
     policy_index: int
-    primaries: tuple[Node, ...]
-    handoffs: tuple[Node, ...]
+    primaries: tuple[ReplicaLocation, ...]
+    handoffs: tuple[ReplicaLocation, ...]
 
     @property
     def directory(self) -> str:
@@ -61,7 +61,7 @@ class Placed:
         below = f"/{suffix_of(self.hash_hex)}/{self.hash_hex}" if self.hash_hex else ""
         return f"{top}/{self.partition}{below}"
 
-    def url(self, node: Node) -> str:
+    def url(self, node: ReplicaLocation) -> str:
         ip, port = node.address
         host = f"[{ip}]" if ":" in ip else ip
         return f"http://{host}:{port}/{node.name}/{self.partition}/{quoted('/'.join(self.names))}"
@@ -135,7 +135,7 @@ def _names(words: Sequence[str], has_partition: bool) -> tuple[str, ...]:
     return names
 
 
-def _place(arguments: argparse.Namespace, path: Path, ring: Ring, names: tuple[str, ...]) -> Placed:
+def _place(arguments: argparse.Namespace, path: Path, ring: Ring, names: tuple[str, ...]) -> PartitionLocation:
     kind, policy_index = _kind_of(path)
     wanted = {"account": 1, "container": 2, "object": 3}[kind]
     if names and len(names) != wanted:
@@ -147,10 +147,10 @@ def _place(arguments: argparse.Namespace, path: Path, ring: Ring, names: tuple[s
         partition, hash_hex = arguments.partition, ""
         if not 0 <= partition < 1 << ring.part_power:
             raise CommandError(f"partition {partition}: {path} has 0 to {(1 << ring.part_power) - 1}", code=USAGE)
-    return placed(names, partition, hash_hex, kind, policy_index, ring, with_all_handoffs=arguments.all)
+    return locate_partition(names, partition, hash_hex, kind, policy_index, ring, with_all_handoffs=arguments.all)
 
 
-def placed(
+def locate_partition(
     names: tuple[str, ...],
     partition: int,
     hash_hex: str,
@@ -159,12 +159,12 @@ def placed(
     ring: Ring,
     *,
     with_all_handoffs: bool = False,
-) -> Placed:
+) -> PartitionLocation:
     """Returns the primaries of a partition and an equal number of handoffs, or all handoffs on request."""
     primaries = ring.primaries(partition)
     handoffs = ring.handoffs(partition)
     chosen = tuple(handoffs if with_all_handoffs else islice(handoffs, len(primaries)))
-    return Placed(names, partition, hash_hex, kind, policy_index, primaries, chosen)
+    return PartitionLocation(names, partition, hash_hex, kind, policy_index, primaries, chosen)
 
 
 def _kind_of(path: Path) -> tuple[str, int]:
@@ -176,10 +176,10 @@ def _kind_of(path: Path) -> tuple[str, int]:
     return kind, int(index or 0)
 
 
-def as_json(placed: Placed) -> dict[str, object]:
+def as_json(placed: PartitionLocation) -> dict[str, object]:
     """Returns the value that --json prints."""
 
-    def of(node: Node, is_handoff: bool) -> dict[str, object]:
+    def of(node: ReplicaLocation, is_handoff: bool) -> dict[str, object]:
         ip, port = node.address
         return {
             "id": node.id, "ip": ip, "port": port, "device": node.name, "region": node.region, "zone": node.zone,
@@ -192,7 +192,7 @@ def as_json(placed: Placed) -> dict[str, object]:
     return {**names, "partition": placed.partition, "hash": placed.hash_hex or None, "nodes": nodes}
 
 
-def lines(placed: Placed) -> list[str]:
+def lines(placed: PartitionLocation) -> list[str]:
     """Returns the lines of the human-readable output."""
     output = [
         f"{title:<12}{name}" for title, name in zip(("Account", "Container", "Object"), placed.names, strict=False)
@@ -216,12 +216,12 @@ def lines(placed: Placed) -> list[str]:
     return output
 
 
-def _address(node: Node) -> str:
+def _address(node: ReplicaLocation) -> str:
     ip, port = node.address
     return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
-def _policy_header(placed: Placed) -> str:
+def _policy_header(placed: PartitionLocation) -> str:
     return f' -H "{": ".join(of_policy(placed.policy_index))}"' if placed.kind == "object" else ""
 
 

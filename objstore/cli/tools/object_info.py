@@ -41,7 +41,7 @@ _OWN = ("content-length", "content-type", "etag", "x-timestamp")
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class ObjectFileInfo:
     """The result of inspecting one object file.
 
     digest: The MD5 of the body, or "" if the body was not read.
@@ -82,10 +82,10 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror}") from None
     place, misplaced = _place(path, metadata, arguments.swift_dir)
-    found = Found(path, size, metadata, digest, (*_damage(path, size, metadata, digest), *misplaced), place)
+    found = ObjectFileInfo(path, size, metadata, digest, (*_damage(path, size, metadata, digest), *misplaced), place)
     terminal.say(json.dumps(_as_json(found), indent=2) if arguments.json else "\n".join(_lines(found)))
     for problem in found.problems:
-        terminal.complain(f"{path}: {problem}")
+        terminal.report_problem(f"{path}: {problem}")
     return FAILED if found.problems else OK
 
 
@@ -154,7 +154,7 @@ def _readable(wsgi_text: str) -> str:
     return wsgi_text.encode("latin-1", "replace").decode("utf-8", "replace")
 
 
-def _as_json(found: Found) -> dict[str, object]:
+def _as_json(found: ObjectFileInfo) -> dict[str, object]:
     headers = found.metadata.headers
     return {
         "path": str(found.path),
@@ -168,7 +168,7 @@ def _as_json(found: Found) -> dict[str, object]:
     }
 
 
-def _lines(found: Found) -> list[str]:
+def _lines(found: ObjectFileInfo) -> list[str]:
     headers = found.metadata.headers
     account, container, obj = found.metadata.name.split("/", 3)[1:]
     lines = [f"{'Path':<15}{found.metadata.name}", f"{'  Account':<15}{account}", f"{'  Container':<15}{container}"]

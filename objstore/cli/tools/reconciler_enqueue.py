@@ -79,7 +79,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         ContainerUpdate("PUT", QUEUE_ACCOUNT, queue, name, QUEUE_POLICY, queued_at, 0, content_type, at.internal)
     )
     if 2 * _count_accepted(replies, terminal) <= len(replies):
-        terminal.complain(f"{name}: not queued by a majority of its servers")
+        terminal.report_problem(f"{name}: not queued by a majority of its servers")
         return FAILED
     terminal.say(f"{QUEUE_ACCOUNT}/{queue}/{name}: queued")
     return OK
@@ -90,9 +90,9 @@ def _count_accepted(replies: Iterable[Reply | NodeFailure], terminal: Terminal) 
     accepted = 0
     for reply in replies:
         if not isinstance(reply, Reply):
-            terminal.complain(reply.reason)
+            terminal.report_problem(reply.reason)
         elif not reply.is_success:
-            terminal.complain(f"{name_of(reply.node)}: {reply.status}")
+            terminal.report_problem(f"{name_of(reply.node)}: {reply.status}")
         else:
             accepted += 1
     return accepted

@@ -20,7 +20,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.ring.formats.ring_file import load
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.object_change import REPLICATION
 from objstore.wire.request import OF_A_DAEMON, of_policy
 
@@ -30,7 +30,7 @@ CONNECT_TIMEOUT_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class ReplicaListingRow:
     """A row of one replica's listing. `etag` is the listed ETag of an object, or "" for a container."""
 
     name: str
@@ -38,10 +38,10 @@ class Row:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ReplicaProbeResponse:
     """A replica's response. If no valid response arrived in time, `status` is 0 and `problem` gives the reason."""
 
-    node: Node
+    node: ReplicaLocation
     status: int = 0
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes = b""
@@ -53,7 +53,7 @@ class Answer:
 
 
 @dataclass(slots=True)
-class Problem:
+class ReplicaProblem:
     """A problem with a path. `where` names the server and the drive, or is "" if it concerns all replicas."""
 
     path: str
@@ -62,7 +62,7 @@ class Problem:
 
 
 @dataclass(slots=True)
-class Survey:
+class ReplicaProbe:
     """A client that queries replicas and collects the problems that it finds.
 
     A server that fails to respond to a request and to all retries is skipped from then on, because every further
@@ -78,7 +78,7 @@ class Survey:
     page_rows: int = PAGE_ROWS
     retries: int = 0
     retried: int = 0
-    problems: list[Problem] = field(default_factory=list)
+    problems: list[ReplicaProblem] = field(default_factory=list)
     _rings: dict[str, Ring] = field(default_factory=dict)
     _unresponsive: set[tuple[str, int]] = field(default_factory=set)
 
@@ -89,8 +89,14 @@ class Survey:
         return self._rings[name]
 
     def ask(
-        self, names: tuple[str, ...], method: str, query: str = "", *, policy_index: int = 0, only: Sequence[Node] = ()
-    ) -> list[Answer]:
+        self,
+        names: tuple[str, ...],
+        method: str,
+        query: str = "",
+        *,
+        policy_index: int = 0,
+        only: Sequence[ReplicaLocation] = (),
+    ) -> list[ReplicaProbeResponse]:
         """Sends a request to all primaries of the partition, or to those in `only`. Raises RingFileError."""
         kind = ("account", "container", "object")[len(names) - 1]
         ring = self.ring(policy_directory(kind, policy_index) if kind == "object" else kind)
@@ -109,17 +115,17 @@ class Survey:
         self._unresponsive |= {node.replication_address for node, response in responses.items() if not response.status}
         return [
             responses.get(node)
-            or Answer(node, problem="skipped, because the server did not respond to an earlier request")
+            or ReplicaProbeResponse(node, problem="skipped, because the server did not respond to an earlier request")
             for node in targets
         ]
 
     def _send(
-        self, nodes: Sequence[Node], method: str, path: str, headers: Sequence[tuple[str, str]]
-    ) -> dict[Node, Answer]:
+        self, nodes: Sequence[ReplicaLocation], method: str, path: str, headers: Sequence[tuple[str, str]]
+    ) -> dict[ReplicaLocation, ReplicaProbeResponse]:
         replies = self.client.ask_all(nodes, method, path, headers)
         return {node: _to_response(node, reply) for node, reply in zip(nodes, replies, strict=True)}
 
-    def found(self, names: tuple[str, ...], replies: Sequence[Answer]) -> list[Answer]:
+    def found(self, names: tuple[str, ...], replies: Sequence[ReplicaProbeResponse]) -> list[ReplicaProbeResponse]:
         """Returns the successful responses and records a problem for each of the others."""
         present = []
         for reply in replies:
@@ -129,10 +135,12 @@ class Survey:
                 self.note(names, reply.node, reply.problem or _describe_status(reply.status))
         return present
 
-    def note(self, names: tuple[str, ...], node: Node | None, text: str) -> None:
-        self.problems.append(Problem("/".join(names), where(node) if node is not None else "", text))
+    def note(self, names: tuple[str, ...], node: ReplicaLocation | None, text: str) -> None:
+        self.problems.append(ReplicaProblem("/".join(names), where(node) if node is not None else "", text))
 
-    def rows(self, names: tuple[str, ...]) -> Iterator[tuple[str, Mapping[Node, Row], list[Node]]]:
+    def rows(
+        self, names: tuple[str, ...]
+    ) -> Iterator[tuple[str, Mapping[ReplicaLocation, ReplicaListingRow], list[ReplicaLocation]]]:
         """Yields (name, its row on each replica that lists it, all replicas that still respond), sorted by name."""
         listings = {
             reply.node: _Listing(self, names, reply.node) for reply in self.found(names, self.ask(names, "HEAD"))
@@ -156,17 +164,17 @@ class Survey:
 class _Listing:
     """A reader of one replica's listing that holds one page at a time."""
 
-    def __init__(self, survey: Survey, names: tuple[str, ...], node: Node) -> None:
+    def __init__(self, survey: ReplicaProbe, names: tuple[str, ...], node: ReplicaLocation) -> None:
         self._survey = survey
         self._names = names
         self._node = node
-        self._page: list[Row] = []
+        self._page: list[ReplicaListingRow] = []
         self._next = 0
         self._marker = ""
         self._is_exhausted = False
         self.is_broken = False
 
-    def peek(self) -> Row | None:
+    def peek(self) -> ReplicaListingRow | None:
         """Returns the next row, or None at the end of the listing or after a failure."""
         if self._next == len(self._page) and not self._is_exhausted:
             self._read_page()
@@ -207,22 +215,22 @@ def tool_client(agent: str, answer_timeout_s: float) -> NodeClient:
     return NodeClient(agent, Timeouts(CONNECT_TIMEOUT_S, answer_timeout_s), headers=OF_A_DAEMON)
 
 
-def _to_response(node: Node, reply: Reply | NodeFailure) -> Answer:
+def _to_response(node: ReplicaLocation, reply: Reply | NodeFailure) -> ReplicaProbeResponse:
     if isinstance(reply, NodeFailure):
-        return Answer(node, problem=reply.reason)
-    return Answer(node, reply.status, reply.headers, reply.body)
+        return ReplicaProbeResponse(node, problem=reply.reason)
+    return ReplicaProbeResponse(node, reply.status, reply.headers, reply.body)
 
 
-def where(node: Node) -> str:
+def where(node: ReplicaLocation) -> str:
     ip, port = node.replication_address
     return f"{f'[{ip}]' if ':' in ip else ip}:{port}/{node.name}"
 
 
-def _rows(body: bytes) -> list[Row] | None:
+def _rows(body: bytes) -> list[ReplicaListingRow] | None:
     """Parses a listing from a peer. Returns None if the body is not a valid listing."""
     try:
         items = json.loads(body)
-        return [Row(str(item["name"]), str(item.get("hash", ""))) for item in items]
+        return [ReplicaListingRow(str(item["name"]), str(item.get("hash", ""))) for item in items]
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
 

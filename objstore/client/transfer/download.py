@@ -17,17 +17,23 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from objstore.client.account import Account
-from objstore.client.errors import ClientError, Refused
-from objstore.client.location import Place
-from objstore.client.transfer.download_directory import Landing, Part
-from objstore.client.transfer.download_range import Damaged, Stretch, grouped
-from objstore.client.transfer.file_content import AT_ONCE_BYTES, md5_of
-from objstore.client.transfer.object_info import Facts, facts_of_answer, look, mtime_ns_of, pieces_of
-from objstore.client.transfer.segments import Piece
-from objstore.client.transfer.workers import Done, Kind, Workers
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.location import RemoteLocation
+from objstore.client.transfer.download_directory import DownloadDirectory, PartialFile
+from objstore.client.transfer.download_range import DownloadCorrupt, DownloadRange, grouped
+from objstore.client.transfer.file_content import CHUNK_BYTES, md5_of
+from objstore.client.transfer.object_info import (
+    RemoteObjectInfo,
+    fetch_segments,
+    head_object,
+    info_of_headers,
+    mtime_ns_of,
+)
+from objstore.client.transfer.segments import ManifestSegment
+from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 from objstore.http.status import HTTPStatus
 
-BREAKS_AT_MOST = 10
+INTERRUPTIONS_MAX = 10
 """A download fails after this many consecutive interruptions without any progress."""
 
 
@@ -42,7 +48,9 @@ class Downloader:
         self.workers = workers
         self.always = always
 
-    def download(self, place: Place, known: Facts | None, landing: Landing, parts: Sequence[str]) -> Done:
+    def download(
+        self, place: RemoteLocation, known: RemoteObjectInfo | None, landing: DownloadDirectory, parts: Sequence[str]
+    ) -> JobResult:
         """Downloads an object. Raises ClientError or OSError.
 
         known: The information from a listing, if any.
@@ -57,15 +65,22 @@ class Downloader:
             except _UnexpectedObject:
                 raise ClientError(f"{place}: the object is being modified; copy it again") from None
 
-    def _head(self, place: Place) -> Facts:
-        info = look(self.account, place)
+    def _head(self, place: RemoteLocation) -> RemoteObjectInfo:
+        info = head_object(self.account, place)
         if info is None:
             raise ClientError(f"{place}: no such object")
         return info
 
 
 class _Download:
-    def __init__(self, owner: Downloader, place: Place, info: Facts, landing: Landing, parts: Sequence[str]) -> None:
+    def __init__(
+        self,
+        owner: Downloader,
+        place: RemoteLocation,
+        info: RemoteObjectInfo,
+        landing: DownloadDirectory,
+        parts: Sequence[str],
+    ) -> None:
         self._owner = owner
         self._account = owner.account
         self._place = place
@@ -75,7 +90,7 @@ class _Download:
         self._headers: Mapping[str, str] = info.headers or {}
         self._count: Callable[[int], None] = owner.workers.progress.counter()
 
-    def run(self) -> Done:
+    def run(self) -> JobResult:
         """Runs the download. Raises _UnexpectedObject, ClientError or OSError."""
         if self._info.is_manifest and not self._info.is_sure:
             raise _UnexpectedObject  # Its ETag in a listing differs from its own ETag.
@@ -84,21 +99,21 @@ class _Download:
         is_verified = all(piece.etag for piece in pieces)
         shown = self._directory.shown(self._parts)
         if is_verified and not self._owner.always and self._is_identical(pieces):
-            return Done(Kind.SKIPPED, str(self._place), shown, self._info.size_bytes)
+            return JobResult(JobStatus.SKIPPED, str(self._place), shown, self._info.size_bytes)
         with self._directory.part(self._parts, self._info.etag) as part:
             self._fill(part, pieces, can_resume=is_verified)
             part.commit(self._info.size_bytes, mtime_ns_of(self._headers))
-        return Done(Kind.COPIED, str(self._place), shown, self._info.size_bytes, is_verified=is_verified)
+        return JobResult(JobStatus.COPIED, str(self._place), shown, self._info.size_bytes, is_verified=is_verified)
 
-    def _pieces(self) -> list[Piece]:
+    def _pieces(self) -> list[ManifestSegment]:
         if self._info.is_manifest:
-            pieces = pieces_of(self._account, self._place)
+            pieces = fetch_segments(self._account, self._place)
             if sum(piece.size_bytes for piece in pieces) != self._info.size_bytes:
                 raise _UnexpectedObject
             return pieces
-        return [Piece(0, self._info.size_bytes, self._info.md5)]
+        return [ManifestSegment(0, self._info.size_bytes, self._info.md5)]
 
-    def _is_identical(self, pieces: Sequence[Piece]) -> bool:
+    def _is_identical(self, pieces: Sequence[ManifestSegment]) -> bool:
         with self._directory.existing(self._parts) as descriptor:
             if descriptor is None:
                 return False
@@ -107,14 +122,14 @@ class _Download:
             check = self._account.session.check
             return all(md5_of(descriptor, piece.start, piece.size_bytes, check) == piece.etag for piece in pieces)
 
-    def _fill(self, part: Part, pieces: Sequence[Piece], *, can_resume: bool) -> None:
+    def _fill(self, part: PartialFile, pieces: Sequence[ManifestSegment], *, can_resume: bool) -> None:
         """Fills the partial file. Raises DownloadCorrupt if the data is wrong even after a fresh start."""
         has_earlier_data = part.size_bytes > 0
         if not can_resume:
             part.restart()
         try:
             self._fetch_all(part, pieces)
-        except Damaged:
+        except DownloadCorrupt:
             # The corruption may be in the data of an earlier attempt, so start again without it.
             part.restart()
             if not (has_earlier_data and can_resume):
@@ -123,8 +138,8 @@ class _Download:
                 raise
             self._fetch_all(part, pieces)
 
-    def _fetch_all(self, part: Part, pieces: Sequence[Piece]) -> None:
-        byte_ranges = [Stretch(group) for group in grouped(pieces)]
+    def _fetch_all(self, part: PartialFile, pieces: Sequence[ManifestSegment]) -> None:
+        byte_ranges = [DownloadRange(group) for group in grouped(pieces)]
         if not byte_ranges:
             self._fetch_empty()
             return
@@ -135,14 +150,14 @@ class _Download:
         if self._info.is_sure:
             return
         with self._owner.workers.slots:
-            info = look(self._account, self._place)
+            info = head_object(self._account, self._place)
         if info is None or info.size_bytes or info.etag != self._info.etag:
             raise _UnexpectedObject
         self._headers = info.headers or {}
 
-    def _fetch(self, part: Part, byte_range: Stretch) -> None:
+    def _fetch(self, part: PartialFile, byte_range: DownloadRange) -> None:
         before = byte_range.position
-        byte_range.take_up(part, self._account.session.check)
+        byte_range.resume_from(part, self._account.session.check)
         self._count(byte_range.position - before)
         interruptions = 0
         while byte_range.left_bytes:
@@ -150,10 +165,10 @@ class _Download:
             problem = self._request_rest(part, byte_range)
             self._account.session.check()
             interruptions = interruptions + 1 if byte_range.position == before else 0
-            if problem and interruptions >= BREAKS_AT_MOST:
+            if problem and interruptions >= INTERRUPTIONS_MAX:
                 raise ClientError(f"{self._place}: the download was interrupted repeatedly ({problem})")
 
-    def _request_rest(self, part: Part, byte_range: Stretch) -> str:
+    def _request_rest(self, part: PartialFile, byte_range: DownloadRange) -> str:
         """Requests the remaining bytes once. Returns the reason for an interruption, or '' if there was none."""
         headers = {}
         if self._info.etag and not self._info.is_joined:
@@ -163,12 +178,12 @@ class _Download:
         try:
             with self._account.session.reading(self._place.path, headers=headers) as response:
                 self._check_head(response.status, response.headers, "Range" in headers, byte_range)
-                for data in response.pieces(AT_ONCE_BYTES):
+                for data in response.pieces(CHUNK_BYTES):
                     position = byte_range.position
                     byte_range.feed(data)
                     part.write(data, position)
                     self._count(len(data))
-        except Refused as error:
+        except RequestRefused as error:
             if error.status in (HTTPStatus.PRECONDITION_FAILED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE):
                 raise _UnexpectedObject from None
             raise
@@ -178,9 +193,9 @@ class _Download:
             return str(error)
         return "the response ended early" if byte_range.left_bytes else ""
 
-    def _check_head(self, status: int, headers: Mapping[str, str], is_range: bool, byte_range: Stretch) -> None:
+    def _check_head(self, status: int, headers: Mapping[str, str], is_range: bool, byte_range: DownloadRange) -> None:
         """Raises _UnexpectedObject unless the response has the requested range of the expected object."""
-        received = facts_of_answer(headers)
+        received = info_of_headers(headers)
         if (received.is_manifest, received.is_joined) != (self._info.is_manifest, self._info.is_joined):
             raise _UnexpectedObject
         if received.etag != self._info.etag or is_range != (status == HTTPStatus.PARTIAL_CONTENT):

@@ -23,7 +23,7 @@ PART_NAME = re.compile(r"\.objstore-[0-9a-f]{16}-[0-9A-Za-z]*\.part")
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
-class Part:
+class PartialFile:
     """A file that is being downloaded. It stays after its `with` block unless commit() or discard() is called."""
 
     def __init__(self, directory: int, name: str, descriptor: int, final: str) -> None:
@@ -61,7 +61,7 @@ class Part:
         os.unlink(self._name, dir_fd=self._directory)
 
 
-class Landing:
+class DownloadDirectory:
     """The directory `root`, which is created with its parents if it is missing."""
 
     def __init__(self, root: str) -> None:
@@ -92,7 +92,7 @@ class Landing:
             pass
 
     @contextmanager
-    def part(self, parts: Sequence[str], etag: str) -> Iterator[Part]:
+    def part(self, parts: Sequence[str], etag: str) -> Iterator[PartialFile]:
         """Opens and locks the partial file of a download. Raises ClientError if it is in use, or OSError."""
         digest = hashlib.sha256("/".join(parts[-1:]).encode()).hexdigest()[:16]
         name = f".objstore-{digest}-{_plain(etag)}.part"
@@ -107,7 +107,7 @@ class Landing:
                     raise ClientError(f"{self.shown(parts)}: another download to this file is in progress") from None
                 if not _is_named(descriptor, name, directory):
                     raise ClientError(f"{self.shown(parts)}: another download to this file has just ended; try again")
-                yield Part(directory, name, descriptor, parts[-1])
+                yield PartialFile(directory, name, descriptor, parts[-1])
             finally:
                 os.close(descriptor)
 

@@ -10,26 +10,26 @@ import hashlib
 from collections.abc import Callable, Iterable, Sequence
 
 from objstore.client.errors import ClientError
-from objstore.client.transfer.download_directory import Part
+from objstore.client.transfer.download_directory import PartialFile
 from objstore.client.transfer.file_content import pieces as read_pieces
-from objstore.client.transfer.segments import Piece
+from objstore.client.transfer.segments import ManifestSegment
 
-AT_ONCE_MAX = 64 << 20
+RANGE_BYTES_MAX = 64 << 20
 """The maximum number of bytes in one request that covers several small segments."""
 
 
-class Damaged(ClientError):
+class DownloadCorrupt(ClientError):
     """The received bytes do not match the expected checksum."""
 
 
-def grouped(parts: Iterable[Piece]) -> list[list[Piece]]:
+def grouped(parts: Iterable[ManifestSegment]) -> list[list[ManifestSegment]]:
     """Groups adjacent segments up to RANGE_BYTES_MAX. A larger segment forms its own group. Empty ones are omitted."""
-    groups: list[list[Piece]] = []
+    groups: list[list[ManifestSegment]] = []
     size = 0
     for part in parts:
         if not part.size_bytes:
             continue
-        if not groups or size + part.size_bytes > AT_ONCE_MAX:
+        if not groups or size + part.size_bytes > RANGE_BYTES_MAX:
             groups.append([])
             size = 0
         groups[-1].append(part)
@@ -37,10 +37,10 @@ def grouped(parts: Iterable[Piece]) -> list[list[Piece]]:
     return groups
 
 
-class Stretch:
+class DownloadRange:
     """The range that is covered by `parts`, which are adjacent, non-empty segments."""
 
-    def __init__(self, parts: Sequence[Piece]) -> None:
+    def __init__(self, parts: Sequence[ManifestSegment]) -> None:
         self._parts = parts
         self._index = 0
         self._digest = hashlib.md5(usedforsecurity=False)
@@ -55,7 +55,7 @@ class Stretch:
         """Consumes the bytes at `position`. Raises DownloadCorrupt on a checksum mismatch or on excess data."""
         view = memoryview(data)
         if len(view) > self.left_bytes:
-            raise Damaged("the server sent more bytes than were requested")
+            raise DownloadCorrupt("the server sent more bytes than were requested")
         while view:
             part = self._parts[self._index]
             stop = part.start + part.size_bytes
@@ -66,15 +66,15 @@ class Stretch:
             if self.position == stop:
                 self._end_piece(part)
 
-    def _end_piece(self, part: Piece) -> None:
+    def _end_piece(self, part: ManifestSegment) -> None:
         if part.etag and self._digest.hexdigest() != part.etag:
-            raise Damaged(
+            raise DownloadCorrupt(
                 f"bytes {part.start} to {part.start + part.size_bytes - 1} do not match their stored checksum"
             )
         self._index += 1
         self._digest = hashlib.md5(usedforsecurity=False)
 
-    def take_up(self, file: Part, check: Callable[[], None]) -> None:
+    def resume_from(self, file: PartialFile, check: Callable[[], None]) -> None:
         """Advances past the data that an earlier attempt has left in the file.
 
         A single segment at offset 0 was written sequentially, so it resumes at the file's length. Otherwise only
@@ -91,7 +91,7 @@ class Stretch:
             if not part.etag or part.start + part.size_bytes > size or not self._is_whole(part, file, check):
                 return
 
-    def _is_whole(self, part: Piece, file: Part, check: Callable[[], None]) -> bool:
+    def _is_whole(self, part: ManifestSegment, file: PartialFile, check: Callable[[], None]) -> bool:
         digest = hashlib.md5(usedforsecurity=False)
         for data in read_pieces(file.descriptor, part.start, part.size_bytes):
             check()

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 from objstore.client.errors import ClientError
 
-AT_ONCE_BYTES = 1 << 20
+CHUNK_BYTES = 1 << 20
 
 
 class FileChanged(ClientError):
@@ -19,7 +19,7 @@ def pieces(descriptor: int, start: int, size_bytes: int) -> Iterator[bytes]:
     """Yields a region of a file in chunks. Raises FileChanged if the file has become shorter."""
     position, end = start, start + size_bytes
     while position < end:
-        piece = os.pread(descriptor, min(AT_ONCE_BYTES, end - position), position)
+        piece = os.pread(descriptor, min(CHUNK_BYTES, end - position), position)
         if not piece:
             raise FileChanged("the file became shorter while it was read")
         position += len(piece)

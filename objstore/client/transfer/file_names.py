@@ -9,7 +9,7 @@ from __future__ import annotations
 PART_BYTES_MAX = 255
 
 
-class NoFileName(ValueError):
+class InvalidFileName(ValueError):
     """An object name is not valid as a file name, or the reverse. The message gives the reason."""
 
 
@@ -18,15 +18,17 @@ def parts_of(name: str) -> tuple[str, ...]:
     parts = tuple(name.split("/"))
     for part in parts:
         if part in ("", ".", ".."):
-            raise NoFileName(f"the name contains {part!r}, which is not a valid file or directory name")
+            raise InvalidFileName(f"the name contains {part!r}, which is not a valid file or directory name")
         if "\0" in part:
-            raise NoFileName("the name contains a NUL, which is not allowed in a file name")
+            raise InvalidFileName("the name contains a NUL, which is not allowed in a file name")
         try:
             size = len(part.encode("utf-8"))
         except UnicodeEncodeError:
-            raise NoFileName("the name is not UTF-8") from None
+            raise InvalidFileName("the name is not UTF-8") from None
         if size > PART_BYTES_MAX:
-            raise NoFileName(f"a part of the name is {size} bytes long; the limit for a file name is {PART_BYTES_MAX}")
+            raise InvalidFileName(
+                f"a part of the name is {size} bytes long; the limit for a file name is {PART_BYTES_MAX}"
+            )
     return parts
 
 
@@ -35,5 +37,5 @@ def name_of(relative: str) -> str:
     try:
         relative.encode("utf-8")
     except UnicodeEncodeError:
-        raise NoFileName("the file's name is not UTF-8; rename it") from None
+        raise InvalidFileName("the file's name is not UTF-8; rename it") from None
     return relative

@@ -9,7 +9,7 @@ L = TypeVar("L")
 R = TypeVar("R")
 
 
-def joined(
+def merge_join(
     left: Iterable[L], right: Iterable[R], left_name: Callable[[L], str], right_name: Callable[[R], str]
 ) -> Iterator[tuple[L, R | None]]:
     """Yields every item of `left` with the item of `right` that has the same name, or with None.

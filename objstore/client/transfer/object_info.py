@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 
-from objstore.client.account import Account, Row
-from objstore.client.location import Place
-from objstore.client.transfer.segments import Piece, read_manifest
+from objstore.client.account import Account, ListingEntry
+from objstore.client.location import RemoteLocation
+from objstore.client.transfer.segments import ManifestSegment, read_manifest
 
 MTIME = "X-Object-Meta-Mtime"
 """The source file's modification time, in fractional seconds. python-swiftclient and rclone use the same header."""
@@ -25,7 +25,7 @@ _VERSIONS = ("x-versions-enabled", "x-versions-location", "x-history-location")
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
+class RemoteObjectInfo:
     """The size, ETag and kind of a remote object.
 
     etag: The ETag without quotes, or '' if there is none. For a manifest it is the MD5 of the segments' ETags.
@@ -48,14 +48,14 @@ class Facts:
         return self.etag if is_plain and _MD5.fullmatch(self.etag) else ""
 
 
-def facts_of_row(row: Row) -> Facts:
-    return Facts(row.size_bytes, row.etag, row.is_manifest)
+def info_of_row(row: ListingEntry) -> RemoteObjectInfo:
+    return RemoteObjectInfo(row.size_bytes, row.etag, row.is_manifest)
 
 
-def facts_of_answer(headers: Mapping[str, str], size_bytes: int | None = None) -> Facts:
+def info_of_headers(headers: Mapping[str, str], size_bytes: int | None = None) -> RemoteObjectInfo:
     """Returns the information in the headers of a response to HEAD or GET."""
     length = headers.get("content-length", "")
-    return Facts(
+    return RemoteObjectInfo(
         size_bytes if size_bytes is not None else int(length) if length.isdigit() else 0,
         headers.get("etag", "").strip('"'),
         headers.get("x-static-large-object", "").lower() in ("true", "1"),
@@ -65,18 +65,18 @@ def facts_of_answer(headers: Mapping[str, str], size_bytes: int | None = None) -
     )
 
 
-def look(account: Account, place: Place) -> Facts | None:
+def head_object(account: Account, place: RemoteLocation) -> RemoteObjectInfo | None:
     """Returns the information about an object, or None if it does not exist. Raises ClientError."""
     headers = account.head(place.path)
-    return facts_of_answer(headers) if headers is not None else None
+    return info_of_headers(headers) if headers is not None else None
 
 
-def pieces_of(account: Account, place: Place) -> list[Piece]:
+def fetch_segments(account: Account, place: RemoteLocation) -> list[ManifestSegment]:
     """Returns the segments of a static large object. Raises ClientError."""
     return read_manifest(account.get(place.path, _MANIFEST).body)
 
 
-def own_headers(headers: Mapping[str, str]) -> dict[str, str]:
+def user_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Returns the headers of an object that its owner has set. `headers` must have lower-case names.
 
     A copy or a POST loses these headers unless it sends them again.

@@ -12,21 +12,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from objstore.client.account import Account, Row
-from objstore.client.errors import ClientError, Refused
-from objstore.client.location import SCHEME, Place, is_remote, parse
+from objstore.client.account import Account, ListingEntry
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.location import SCHEME, RemoteLocation, is_remote, parse
 from objstore.client.transfer.download import Downloader
-from objstore.client.transfer.download_directory import Landing
-from objstore.client.transfer.file_names import NoFileName, parts_of
-from objstore.client.transfer.local_tree import LeftOut, LocalFile, file_at, walk
-from objstore.client.transfer.merge_join import joined
-from objstore.client.transfer.object_info import Facts, facts_of_row, look
+from objstore.client.transfer.download_directory import DownloadDirectory
+from objstore.client.transfer.file_names import InvalidFileName, parts_of
+from objstore.client.transfer.local_tree import ExcludedFile, LocalFile, file_at, walk
+from objstore.client.transfer.merge_join import merge_join
+from objstore.client.transfer.object_info import RemoteObjectInfo, head_object, info_of_row
 from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.upload import Uploader, UploadOptions
-from objstore.client.transfer.workers import Done, Job, Kind, Workers
+from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, Workers
 from objstore.http.status import HTTPStatus
 
-Jobs = Iterator[Job | Done]
+Jobs = Iterator[TransferJob | JobResult]
 _DIRECTORY_TYPES = ("application/directory", "application/x-directory")
 
 
@@ -38,7 +38,7 @@ class CopyOptions:
     upload: UploadOptions = field(default_factory=UploadOptions)
 
 
-class Copying:
+class CopyPlanner:
     def __init__(self, account: Account, workers: Workers, options: CopyOptions) -> None:
         self._account = account
         self._options = options
@@ -69,7 +69,7 @@ class Copying:
         ]
         return (job for stream in streams for job in stream)
 
-    def _check(self, source: str, place: Place | None, to: Place | None) -> None:
+    def _check(self, source: str, place: RemoteLocation | None, to: RemoteLocation | None) -> None:
         is_tree = os.path.isdir(source) if place is None else place.is_directory
         if is_tree and not self._options.is_recursive:
             raise ClientError(f"{source}: is a directory; copy it with -r")
@@ -81,7 +81,9 @@ class Copying:
             if place.container == to.container and to.below.startswith(place.below):
                 raise ClientError(f"{to} is inside {place}: cannot copy a directory into itself")
 
-    def _jobs_of(self, source: str, place: Place | None, to: Place | None, destination: str, is_one: bool) -> Jobs:
+    def _jobs_of(
+        self, source: str, place: RemoteLocation | None, to: RemoteLocation | None, destination: str, is_one: bool
+    ) -> Jobs:
         if place is None:
             assert to is not None
             return self._uploads(source, to, is_one)
@@ -91,32 +93,34 @@ class Copying:
 
     # Uploads
 
-    def _uploads(self, source: str, to: Place, is_one: bool) -> Jobs:
+    def _uploads(self, source: str, to: RemoteLocation, is_one: bool) -> Jobs:
         name = os.path.basename(os.path.abspath(source))
         if not os.path.isdir(source):
             found = file_at(source, name)
-            if isinstance(found, LeftOut):
+            if isinstance(found, ExcludedFile):
                 yield _left_out(found)
             else:
                 place = to.child(name) if to.is_directory or not is_one else to
-                yield Job(source, str(place), found.size_bytes, partial(self._upload_one, found, place))
+                yield TransferJob(source, str(place), found.size_bytes, partial(self._upload_one, found, place))
             return
         base = to if is_one else to.child(name)
         rows = self._account.objects(base.container, base.below, is_unseen_empty=True)
         files = walk(source, follows_links=self._options.follows_links)
         offset = len(base.below)
-        for item, row in joined(files, rows, _relative, lambda row: row.name[offset:]):
-            if isinstance(item, LeftOut):
+        for item, row in merge_join(files, rows, _relative, lambda row: row.name[offset:]):
+            if isinstance(item, ExcludedFile):
                 yield _left_out(item)
                 continue
             place = base.child(item.relative)
-            existing = facts_of_row(row) if row is not None else None
-            yield Job(item.path, str(place), item.size_bytes, partial(self._uploader.upload, item, place, existing))
+            existing = info_of_row(row) if row is not None else None
+            yield TransferJob(
+                item.path, str(place), item.size_bytes, partial(self._uploader.upload, item, place, existing)
+            )
 
-    def _upload_one(self, file: LocalFile, place: Place) -> Done:
+    def _upload_one(self, file: LocalFile, place: RemoteLocation) -> JobResult:
         try:
-            existing = look(self._account, place)
-        except Refused as error:
+            existing = head_object(self._account, place)
+        except RequestRefused as error:
             if error.status != HTTPStatus.FORBIDDEN:
                 raise
             existing = None  # In a write-only container, there is nothing to compare with.
@@ -124,16 +128,18 @@ class Copying:
 
     # Downloads
 
-    def _downloads(self, place: Place, destination: str, is_one: bool) -> Jobs:
+    def _downloads(self, place: RemoteLocation, destination: str, is_one: bool) -> Jobs:
         if not place.container:
             for row in self._account.containers():
-                yield from self._tree_downloads(Place(row.name), Landing(destination), f"{row.name}/")
+                yield from self._tree_downloads(
+                    RemoteLocation(row.name), DownloadDirectory(destination), f"{row.name}/"
+                )
             return
         is_inside = not is_one or destination.endswith("/") or os.path.isdir(destination)
         if self._options.is_recursive:
             above = "" if is_one else f"{_last_part(place)}/"
             is_any = False
-            for job in self._tree_downloads(place, Landing(destination), above):
+            for job in self._tree_downloads(place, DownloadDirectory(destination), above):
                 is_any = True
                 yield job
             if is_any or place.is_directory:
@@ -141,45 +147,52 @@ class Copying:
         name = _last_part(place)
         try:
             if is_inside:
-                landing, parts = Landing(destination), parts_of(name)
+                landing, parts = DownloadDirectory(destination), parts_of(name)
             else:
-                landing, parts = Landing(os.path.dirname(destination) or "."), (os.path.basename(destination),)
-        except NoFileName as error:
-            yield Done(Kind.FAILED, str(place), destination, 0, str(error))
+                landing, parts = (
+                    DownloadDirectory(os.path.dirname(destination) or "."),
+                    (os.path.basename(destination),),
+                )
+        except InvalidFileName as error:
+            yield JobResult(JobStatus.FAILED, str(place), destination, 0, str(error))
             return
-        yield Job(str(place), landing.shown(parts), 0, partial(self._download_one, place, landing, parts))
+        yield TransferJob(str(place), landing.shown(parts), 0, partial(self._download_one, place, landing, parts))
 
-    def _download_one(self, place: Place, landing: Landing, parts: Sequence[str]) -> Done:
+    def _download_one(self, place: RemoteLocation, landing: DownloadDirectory, parts: Sequence[str]) -> JobResult:
         return self._downloader.download(place, None, landing, parts)
 
-    def _tree_downloads(self, base: Place, landing: Landing, above: str) -> Jobs:
+    def _tree_downloads(self, base: RemoteLocation, landing: DownloadDirectory, above: str) -> Jobs:
         """Yields a download for each object below `base`.
 
         `above` is the prefix of each path in the download directory.
         """
         for row in self._account.objects(base.container, base.below):
-            place = Place(base.container, row.name)
+            place = RemoteLocation(base.container, row.name)
             try:
                 is_directory = row.name.endswith("/") or row.content_type in _DIRECTORY_TYPES
                 parts = parts_of((above + row.name[len(base.below) :]).removesuffix("/" if is_directory else ""))
-            except NoFileName as error:
+            except InvalidFileName as error:
                 if above + row.name[len(base.below) :]:
-                    yield Done(Kind.FAILED, str(place), "", row.size_bytes, str(error))
+                    yield JobResult(JobStatus.FAILED, str(place), "", row.size_bytes, str(error))
                 continue
             if is_directory and not row.size_bytes:
-                yield Job(str(place), landing.shown(parts), 0, partial(_make_directory, place, landing, parts))
+                yield TransferJob(str(place), landing.shown(parts), 0, partial(_make_directory, place, landing, parts))
                 continue
             if is_directory:
-                yield Done(
-                    Kind.FAILED, str(place), "", row.size_bytes, "the object is marked as a directory but is not empty"
+                yield JobResult(
+                    JobStatus.FAILED,
+                    str(place),
+                    "",
+                    row.size_bytes,
+                    "the object is marked as a directory but is not empty",
                 )
                 continue
-            do = partial(self._downloader.download, place, facts_of_row(row), landing, parts)
-            yield Job(str(place), landing.shown(parts), row.size_bytes, do)
+            do = partial(self._downloader.download, place, info_of_row(row), landing, parts)
+            yield TransferJob(str(place), landing.shown(parts), row.size_bytes, do)
 
     # Server-side copies
 
-    def _server_copies(self, source: Place, to: Place, is_one: bool) -> Jobs:
+    def _server_copies(self, source: RemoteLocation, to: RemoteLocation, is_one: bool) -> Jobs:
         name = _last_part(source)
         if self._options.is_recursive:
             base = to if is_one else to.child(name)
@@ -187,35 +200,39 @@ class Copying:
             others = self._account.objects(base.container, base.below, is_unseen_empty=True)
             cut, other_cut = len(source.below), len(base.below)
             is_any = False
-            pairs = joined(rows, others, lambda row: row.name[cut:], lambda row: row.name[other_cut:])
+            pairs = merge_join(rows, others, lambda row: row.name[cut:], lambda row: row.name[other_cut:])
             for row, other in pairs:
                 is_any = True
-                yield self._server_copy_job(Place(source.container, row.name), base.child(row.name[cut:]), row, other)
+                yield self._server_copy_job(
+                    RemoteLocation(source.container, row.name), base.child(row.name[cut:]), row, other
+                )
             if is_any or source.is_directory:
                 return
         place = to.child(name) if to.is_directory or not is_one else to
-        yield Job(str(source), str(place), 0, partial(self._copy_one, source, place))
+        yield TransferJob(str(source), str(place), 0, partial(self._copy_one, source, place))
 
-    def _server_copy_job(self, source: Place, to: Place, row: Row, other: Row | None) -> Job:
-        existing: Facts | None = facts_of_row(other) if other is not None else None
-        return Job(str(source), str(to), row.size_bytes, partial(self._server.copy, source, to, existing))
+    def _server_copy_job(
+        self, source: RemoteLocation, to: RemoteLocation, row: ListingEntry, other: ListingEntry | None
+    ) -> TransferJob:
+        existing: RemoteObjectInfo | None = info_of_row(other) if other is not None else None
+        return TransferJob(str(source), str(to), row.size_bytes, partial(self._server.copy, source, to, existing))
 
-    def _copy_one(self, source: Place, to: Place) -> Done:
-        return self._server.copy(source, to, look(self._account, to))
+    def _copy_one(self, source: RemoteLocation, to: RemoteLocation) -> JobResult:
+        return self._server.copy(source, to, head_object(self._account, to))
 
 
-def _last_part(place: Place) -> str:
+def _last_part(place: RemoteLocation) -> str:
     return place.name.rstrip("/").rpartition("/")[2] or place.container
 
 
-def _relative(item: LocalFile | LeftOut) -> str:
+def _relative(item: LocalFile | ExcludedFile) -> str:
     return item.relative if isinstance(item, LocalFile) else ""
 
 
-def _left_out(item: LeftOut) -> Done:
-    return Done(Kind.FAILED if item.is_error else Kind.LEFT_OUT, item.path, "", 0, item.why)
+def _left_out(item: ExcludedFile) -> JobResult:
+    return JobResult(JobStatus.FAILED if item.is_error else JobStatus.LEFT_OUT, item.path, "", 0, item.why)
 
 
-def _make_directory(place: Place, landing: Landing, parts: Sequence[str]) -> Done:
+def _make_directory(place: RemoteLocation, landing: DownloadDirectory, parts: Sequence[str]) -> JobResult:
     landing.make_directory(parts)
-    return Done(Kind.SKIPPED, str(place), landing.shown(parts))
+    return JobResult(JobStatus.SKIPPED, str(place), landing.shown(parts))

@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.client.account import Account, BulkResult, Row
-from objstore.client.errors import ClientError, Refused
-from objstore.client.location import Place
-from objstore.client.transfer.object_info import facts_of_answer, keeps_versions
-from objstore.client.transfer.workers import Done, Job, Kind
+from objstore.client.account import Account, BulkResult, ListingEntry
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.location import RemoteLocation
+from objstore.client.transfer.object_info import info_of_headers, keeps_versions
+from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob
 from objstore.http.status import HTTPStatus
 
 
@@ -32,22 +32,22 @@ class Remover:
         self._account = account
         self._with_segments = not keeps_segments and not keeps_versions(container)
 
-    def one(self, place: Place) -> Removed | None:
+    def one(self, place: RemoteLocation) -> Removed | None:
         """Deletes one object. Returns None if it does not exist. Raises ClientError."""
         headers = self._account.head(place.path)
         if headers is None:
             return None
-        if self._with_segments and facts_of_answer(headers).is_manifest:
+        if self._with_segments and info_of_headers(headers).is_manifest:
             return _of(self._account.delete_large(place.path))
         self._account.delete(place.path)
         return Removed(1)
 
-    def jobs(self, container: str, rows: Iterable[Row]) -> Iterator[Job]:
+    def jobs(self, container: str, rows: Iterable[ListingEntry]) -> Iterator[TransferJob]:
         """Yields one job per request, in listing order. The size of a job's result is the number of deleted objects."""
         waiting: list[str] = []
         most = max(1, self._account.bulk_lines)
         for row in rows:
-            place = Place(container, row.name)
+            place = RemoteLocation(container, row.name)
             if row.is_manifest and self._with_segments:
                 yield _job(str(place), partial(self._account.delete_large, place.path))
                 continue
@@ -58,7 +58,7 @@ class Remover:
         if waiting:
             yield self._many(waiting)
 
-    def _many(self, paths: list[str]) -> Job:
+    def _many(self, paths: list[str]) -> TransferJob:
         if self._account.bulk_lines:
             return _job(f"{len(paths)} objects", partial(self._account.delete_many, paths))
         return _job(paths[0], partial(self._single, paths[0]))
@@ -77,21 +77,21 @@ def remove_container(account: Account, container: str, tries: int = 5) -> bool:
     for attempt in range(tries):
         try:
             return account.delete(f"/{container}")
-        except Refused as error:
+        except RequestRefused as error:
             if error.status != HTTPStatus.CONFLICT or attempt == tries - 1:
                 raise
         pause(1.0)
     raise ClientError(f"/{container}: the container is not empty")
 
 
-def _job(source: str, do: partial[BulkResult]) -> Job:
-    def run() -> Done:
+def _job(source: str, do: partial[BulkResult]) -> TransferJob:
+    def run() -> JobResult:
         result = do()
         why = "; ".join(f"{path}: {status}" for path, status in result.errors)
-        kind = Kind.FAILED if result.errors else Kind.COPIED
-        return Done(kind, source, "", result.deleted, why)
+        kind = JobStatus.FAILED if result.errors else JobStatus.COPIED
+        return JobResult(kind, source, "", result.deleted, why)
 
-    return Job(source, "", 1, run)
+    return TransferJob(source, "", 1, run)
 
 
 def _of(result: BulkResult) -> Removed:

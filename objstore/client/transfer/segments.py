@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.client.errors import ClientError
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 
 MARK = "/objstore/"
 NAME_CHARACTERS_MAX = 1024
@@ -27,7 +27,7 @@ SEGMENTS_MAX = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class ManifestSegment:
     """One segment of a large object.
 
     start: Its offset in the large object.
@@ -45,7 +45,7 @@ class Piece:
 
 
 @dataclass(frozen=True, slots=True)
-class Cut:
+class SegmentPlan:
     """The split of a file into segments, whose names start with `prefix`."""
 
     prefix: str
@@ -63,7 +63,9 @@ class Cut:
         return f"{self.prefix}{start // self.segment_bytes:08d}"
 
 
-def cut(place: Place, size_bytes: int, version: str, segment_bytes: int, segments_max: int, segment_max: int) -> Cut:
+def plan_segments(
+    place: RemoteLocation, size_bytes: int, version: str, segment_bytes: int, segments_max: int, segment_max: int
+) -> SegmentPlan:
     """Plans the segments of a file. Raises ClientError if the file is too large.
 
     version: A text that changes whenever the file's content changes.
@@ -77,7 +79,7 @@ def cut(place: Place, size_bytes: int, version: str, segment_bytes: int, segment
             f"{size_bytes} bytes exceeds the cluster's limit of {segments_max} segments of {segment_max} bytes"
         )
     chosen = min(max(segment_bytes, least), segment_max)
-    return Cut(f"{segments_prefix(place.name)}{version}-{size_bytes}-{chosen}/", size_bytes, chosen)
+    return SegmentPlan(f"{segments_prefix(place.name)}{version}-{size_bytes}-{chosen}/", size_bytes, chosen)
 
 
 def segments_prefix(name: str) -> str:
@@ -87,24 +89,24 @@ def segments_prefix(name: str) -> str:
     return name + MARK
 
 
-def manifest_body(pieces: Sequence[Piece]) -> bytes:
+def manifest_body(pieces: Sequence[ManifestSegment]) -> bytes:
     """Returns the body of a PUT with ?multipart-manifest=put."""
     return json.dumps(
         [{"path": piece.path, "etag": piece.etag, "size_bytes": piece.size_bytes} for piece in pieces]
     ).encode()
 
 
-def manifest_etag(pieces: Sequence[Piece]) -> str:
+def manifest_etag(pieces: Sequence[ManifestSegment]) -> str:
     """Returns the ETag of a large object whose segments are all used in full."""
     return hashlib.md5("".join(piece.etag for piece in pieces).encode(), usedforsecurity=False).hexdigest()
 
 
-def read_manifest(body: bytes) -> list[Piece]:
+def read_manifest(body: bytes) -> list[ManifestSegment]:
     """Parses the response to ?multipart-manifest=get. Raises ClientError.
 
     The `entry` of each result describes the same segment in the form that the PUT of a manifest takes.
     """
-    found: list[Piece] = []
+    found: list[ManifestSegment] = []
     start = 0
     try:
         for stored in json.loads(body):
@@ -116,11 +118,11 @@ def read_manifest(body: bytes) -> list[Piece]:
     return found
 
 
-def _piece(stored: Any, start: int) -> Piece:
+def _piece(stored: Any, start: int) -> ManifestSegment:
     if "data" in stored:
         data = base64.b64decode(stored["data"])
         etag = hashlib.md5(data, usedforsecurity=False).hexdigest()
-        return Piece(start, len(data), etag, "", {"data": stored["data"]})
+        return ManifestSegment(start, len(data), etag, "", {"data": stored["data"]})
     path, size, etag = str(stored["name"]), int(stored["bytes"]), str(stored.get("hash") or "")
     if size < 0 or not path.startswith("/"):
         raise ValueError(path)
@@ -128,9 +130,9 @@ def _piece(stored: Any, start: int) -> Piece:
     is_manifest = bool(stored.get("sub_slo"))
     if "range" in stored:
         entry["range"] = str(stored["range"])
-        return Piece(start, _range_size(entry["range"], size), "", path, entry, is_manifest)
+        return ManifestSegment(start, _range_size(entry["range"], size), "", path, entry, is_manifest)
     # The ETag of a nested manifest is an MD5 of other ETags, so it cannot verify the content.
-    return Piece(start, size, "" if is_manifest else etag, path, entry, is_manifest)
+    return ManifestSegment(start, size, "" if is_manifest else etag, path, entry, is_manifest)
 
 
 def _range_size(text: str, size: int) -> int:

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 
 from objstore.client.account import Account
 from objstore.client.errors import ClientError
-from objstore.client.location import Place
-from objstore.client.transfer.object_info import Facts, look, own_headers, pieces_of
-from objstore.client.transfer.segments import Piece, segments_prefix
-from objstore.client.transfer.upload import Containers
-from objstore.client.transfer.workers import Done, Kind, Workers
+from objstore.client.location import RemoteLocation
+from objstore.client.transfer.object_info import RemoteObjectInfo, fetch_segments, head_object, user_headers
+from objstore.client.transfer.segments import ManifestSegment, segments_prefix
+from objstore.client.transfer.upload import DestinationContainers
+from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 
 
 class ServerCopier:
@@ -23,35 +23,35 @@ class ServerCopier:
         self._account = account
         self._workers = workers
         self._always = always
-        self._containers = Containers(account)
+        self._containers = DestinationContainers(account)
 
-    def copy(self, source: Place, to: Place, there: Facts | None) -> Done:
+    def copy(self, source: RemoteLocation, to: RemoteLocation, there: RemoteObjectInfo | None) -> JobResult:
         """Copies an object. `there` describes the existing destination, if known. Raises ClientError."""
-        info = look(self._account, source)
+        info = head_object(self._account, source)
         if info is None:
             raise ClientError(f"{source}: no such object")
         if source == to:
             raise ClientError(f"{source}: cannot copy an object onto itself")
         if there is not None and there.is_manifest and not there.is_sure:
-            there = look(self._account, to)
+            there = head_object(self._account, to)
         is_same = there is not None and bool(info.etag) and _same(info, there)
         if is_same and not info.is_joined and not self._always:
-            return Done(Kind.SKIPPED, str(source), str(to), info.size_bytes)
+            return JobResult(JobStatus.SKIPPED, str(source), str(to), info.size_bytes)
         self._workers.progress.resize(info.size_bytes)
         self._containers.ensure(to.container)
         etag = self._copy_large(source, to, info) if info.is_manifest else self._copy(source, to)
         is_verified = not info.is_joined
         if is_verified and etag and etag != info.etag:
             raise ClientError(f"{source}: the object changed during the copy; copy it again")
-        return Done(Kind.COPIED, str(source), str(to), info.size_bytes, is_verified=is_verified)
+        return JobResult(JobStatus.COPIED, str(source), str(to), info.size_bytes, is_verified=is_verified)
 
-    def _copy(self, source: Place, to: Place) -> str:
+    def _copy(self, source: RemoteLocation, to: RemoteLocation) -> str:
         """Copies an object with one request, and returns the ETag of the copy."""
         with self._workers.slots:
             return self._account.copy(source.path, to.path)
 
-    def _copy_large(self, source: Place, to: Place, info: Facts) -> str:
-        pieces = pieces_of(self._account, source)
+    def _copy_large(self, source: RemoteLocation, to: RemoteLocation, info: RemoteObjectInfo) -> str:
+        pieces = fetch_segments(self._account, source)
         segments = to.segments_container
         self._containers.ensure(segments, like=to.container)
         prefix = f"{segments_prefix(to.name)}copy-{info.etag}/"
@@ -63,12 +63,12 @@ class ServerCopier:
         names = {path: f"{prefix}{index:08d}" for index, path in enumerate(paths)}
         by_path = {piece.path: piece for piece in pieces if piece.path}
 
-        def one(piece: Piece) -> tuple[str, str]:
+        def one(piece: ManifestSegment) -> tuple[str, str]:
             """Copies a segment, and returns its source path and the ETag of its copy."""
             size, etag = (piece.entry or {})["size_bytes"], (piece.entry or {})["etag"]
             if not piece.is_manifest and existing.get(names[piece.path]) == (size, etag):
                 return piece.path, str(etag)
-            new = self._account.copy(piece.path, Place(segments, names[piece.path]).path)
+            new = self._account.copy(piece.path, RemoteLocation(segments, names[piece.path]).path)
             # A nested manifest is copied as one plain object, which has a different ETag.
             if new != etag and not piece.is_manifest:
                 raise ClientError(f"{source}: a segment changed during the copy; copy it again")
@@ -77,18 +77,20 @@ class ServerCopier:
         etags = dict(self._workers.pieces(list(by_path.values()), one))
         entries = [_moved(piece, names, etags, segments) for piece in pieces]
         query = {"multipart-manifest": "put"}
-        response = self._account.put(to.path, json.dumps(entries).encode(), own_headers(info.headers or {}), query)
+        response = self._account.put(to.path, json.dumps(entries).encode(), user_headers(info.headers or {}), query)
         is_same = not any(piece.is_manifest for piece in pieces)
         return response.headers.get("etag", "").strip('"') if is_same else ""
 
 
-def _same(one: Facts, other: Facts) -> bool:
+def _same(one: RemoteObjectInfo, other: RemoteObjectInfo) -> bool:
     return (one.size_bytes, one.etag) == (other.size_bytes, other.etag)
 
 
-def _moved(piece: Piece, names: Mapping[str, str], etags: Mapping[str, str], segments: str) -> dict[str, object]:
+def _moved(
+    piece: ManifestSegment, names: Mapping[str, str], etags: Mapping[str, str], segments: str
+) -> dict[str, object]:
     """Returns the entry of a segment in the new manifest."""
     entry = dict(piece.entry or {})
     if piece.path:
-        entry.update(path=Place(segments, names[piece.path]).path, etag=etags[piece.path])
+        entry.update(path=RemoteLocation(segments, names[piece.path]).path, etag=etags[piece.path])
     return entry

@@ -16,23 +16,23 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from objstore.client.account import Account
-from objstore.client.errors import ClientError, Refused
-from objstore.client.location import Place
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.location import RemoteLocation
 from objstore.client.transfer import object_info
 from objstore.client.transfer.file_content import FileChanged, FileRegion, md5_of
 from objstore.client.transfer.local_tree import LocalFile
-from objstore.client.transfer.object_info import Facts, facts_of_answer, keeps_versions, pieces_of
+from objstore.client.transfer.object_info import RemoteObjectInfo, fetch_segments, info_of_headers, keeps_versions
 from objstore.client.transfer.segments import (
     SEGMENT_BYTES,
     SEGMENTS_MAX,
-    Cut,
-    Piece,
-    cut,
+    ManifestSegment,
+    SegmentPlan,
     manifest_body,
     manifest_etag,
+    plan_segments,
     segments_prefix,
 )
-from objstore.client.transfer.workers import Done, Kind, Workers
+from objstore.client.transfer.workers import JobResult, JobStatus, Workers
 from objstore.http.status import HTTPStatus
 from objstore.runtime.media_types import guess_media_type
 
@@ -55,7 +55,7 @@ class UploadOptions:
     keeps_segments: bool = False
 
 
-class Containers:
+class DestinationContainers:
     """The containers that a copy writes to. Each is checked once, and is created if it is missing."""
 
     def __init__(self, account: Account) -> None:
@@ -77,7 +77,7 @@ class Containers:
     def _head_or_create(self, name: str, like: Mapping[str, str]) -> Mapping[str, str]:
         try:
             headers = self._account.head(f"/{name}")
-        except Refused as error:
+        except RequestRefused as error:
             if error.status != HTTPStatus.FORBIDDEN:
                 raise
             headers = {}  # The container may be write-only. The PUT of the object will show that.
@@ -94,9 +94,9 @@ class Uploader:
         self.account = account
         self.workers = workers
         self.options = options
-        self.containers = Containers(account)
+        self.containers = DestinationContainers(account)
 
-    def upload(self, file: LocalFile, to: Place, there: Facts | None) -> Done:
+    def upload(self, file: LocalFile, to: RemoteLocation, there: RemoteObjectInfo | None) -> JobResult:
         """Uploads a file. `there` describes the existing destination, if known. Raises ClientError or OSError."""
         descriptor = os.open(file.path, os.O_RDONLY | os.O_CLOEXEC)
         try:
@@ -106,7 +106,9 @@ class Uploader:
 
 
 class _Upload:
-    def __init__(self, owner: Uploader, file: LocalFile, to: Place, existing: Facts | None, descriptor: int) -> None:
+    def __init__(
+        self, owner: Uploader, file: LocalFile, to: RemoteLocation, existing: RemoteObjectInfo | None, descriptor: int
+    ) -> None:
         self._owner = owner
         self._account = owner.account
         self._file = file
@@ -117,9 +119,9 @@ class _Upload:
         self._size = self._initial_stat.st_size
         self._md5 = ""
 
-    def run(self) -> Done:
+    def run(self) -> JobResult:
         if self._existing is not None and not self._owner.options.always and self._is_identical(self._existing):
-            return Done(Kind.SKIPPED, self._file.path, str(self._to), self._size)
+            return JobResult(JobStatus.SKIPPED, self._file.path, str(self._to), self._size)
         container = self._owner.containers.ensure(self._to.container)
         old = self._old_segments(container)
         if self._size <= min(self._owner.options.segment_bytes, self._object_bytes_max):
@@ -128,7 +130,7 @@ class _Upload:
             etag = self._put_segments()
         if old:
             self._remove(old, etag)
-        return Done(Kind.COPIED, self._file.path, str(self._to), self._size)
+        return JobResult(JobStatus.COPIED, self._file.path, str(self._to), self._size)
 
     @property
     def _object_bytes_max(self) -> int:
@@ -137,7 +139,7 @@ class _Upload:
     def _hash(self, start: int, size_bytes: int) -> str:
         return md5_of(self._descriptor, start, size_bytes, self._account.session.check)
 
-    def _is_identical(self, existing: Facts) -> bool:
+    def _is_identical(self, existing: RemoteObjectInfo) -> bool:
         """Returns whether the cluster already has exactly this content."""
         if existing.size_bytes != self._size:
             return False
@@ -146,7 +148,7 @@ class _Upload:
             return self._md5 == existing.md5
         if not existing.is_manifest:
             return False
-        parts = pieces_of(self._account, self._to)
+        parts = fetch_segments(self._account, self._to)
         if sum(part.size_bytes for part in parts) != self._size or not all(part.etag for part in parts):
             return False
         return all(self._hash(part.start, part.size_bytes) == part.etag for part in parts)
@@ -160,7 +162,7 @@ class _Upload:
         with self._owner.workers.slots:
             try:
                 response = self._account.put(self._to.path, body, {**self._headers(), "ETag": etag})
-            except Refused as error:
+            except RequestRefused as error:
                 raise self._changed(error) from None
         self._compare(response.headers, etag)
         return etag
@@ -177,20 +179,20 @@ class _Upload:
         existing = {row.name: row for row in self._account.objects(segments, plan.prefix, is_unseen_empty=True)}
         count = self._owner.workers.progress.counter()
 
-        def one(start: int) -> Piece:
+        def one(start: int) -> ManifestSegment:
             name, size = plan.name_at(start), plan.size_at(start)
             etag = self._hash(start, size)
             row = existing.get(name)
-            path = Place(segments, name).path
+            path = RemoteLocation(segments, name).path
             if row is not None and (row.size_bytes, row.etag) == (size, etag):
                 count(size)
             else:
                 self._account.put(path, FileRegion(self._descriptor, start, size, count), {"ETag": etag})
-            return Piece(start, size, etag, path)
+            return ManifestSegment(start, size, etag, path)
 
         try:
             parts = self._owner.workers.pieces(list(plan.starts), one)
-        except Refused as error:
+        except RequestRefused as error:
             raise self._changed(error) from None
         self._check_unchanged()
         etag = manifest_etag(parts)
@@ -199,8 +201,8 @@ class _Upload:
         self._compare(response.headers, etag)
         return etag
 
-    def _plan(self) -> Cut:
-        return cut(
+    def _plan(self) -> SegmentPlan:
+        return plan_segments(
             self._to,
             self._size,
             str(self._initial_stat.st_mtime_ns),
@@ -220,7 +222,7 @@ class _Upload:
         if (now.st_size, now.st_mtime_ns) != (self._initial_stat.st_size, self._initial_stat.st_mtime_ns):
             raise FileChanged("the file changed during the copy; copy it again")
 
-    def _changed(self, error: Refused) -> ClientError:
+    def _changed(self, error: RequestRefused) -> ClientError:
         """Returns the error to raise for a refused PUT. A checksum mismatch may mean that the file has changed."""
         if error.status == HTTPStatus.UNPROCESSABLE_ENTITY:
             self._check_unchanged()
@@ -239,8 +241,8 @@ class _Upload:
             return []
         if self._existing is None or not self._existing.is_manifest:
             return []
-        own_prefix = Place(self._to.segments_container, segments_prefix(self._to.name)).path
-        return [part.path for part in pieces_of(self._account, self._to) if part.path.startswith(own_prefix)]
+        own_prefix = RemoteLocation(self._to.segments_container, segments_prefix(self._to.name)).path
+        return [part.path for part in fetch_segments(self._account, self._to) if part.path.startswith(own_prefix)]
 
     def _remove(self, old: list[str], etag: str) -> None:
         """Deletes old segments on a best-effort basis, because leftovers only waste space.
@@ -249,11 +251,11 @@ class _Upload:
         """
         try:
             headers = self._account.head(self._to.path)
-            if headers is None or facts_of_answer(headers).etag != etag:
+            if headers is None or info_of_headers(headers).etag != etag:
                 return
             now = set()
-            if facts_of_answer(headers).is_manifest:
-                now = {part.path for part in pieces_of(self._account, self._to)}
+            if info_of_headers(headers).is_manifest:
+                now = {part.path for part in fetch_segments(self._account, self._to)}
             for path in old:
                 if path not in now:
                     self._account.delete(path)

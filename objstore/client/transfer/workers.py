@@ -23,7 +23,7 @@ TICK_S = 0.1
 _WAITING_PER_THREAD = 4
 
 
-class Kind(Enum):
+class JobStatus(Enum):
     COPIED = "copied"
     SKIPPED = "skipped"
     """The destination already has the same content."""
@@ -32,14 +32,14 @@ class Kind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class JobResult:
     """The result for one file or object.
 
     why: The reason why it was left out or failed.
     is_verified: Whether every byte was verified against a checksum.
     """
 
-    kind: Kind
+    kind: JobStatus
     source: str
     destination: str = ""
     size_bytes: int = 0
@@ -48,13 +48,13 @@ class Done:
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
+class TransferJob:
     """One transfer. do() returns its result, or raises ClientError or OSError, which fails only this job."""
 
     source: str
     destination: str
     size_bytes: int
-    do: Callable[[], Done]
+    do: Callable[[], JobResult]
 
 
 @dataclass(slots=True)
@@ -67,7 +67,7 @@ class Transfer:
 
 
 @dataclass
-class Progress:
+class TransferProgress:
     """The counters of all transfers. The workers update them, and the progress display reads them."""
 
     files: int = 0
@@ -85,7 +85,7 @@ class Progress:
             self.size_bytes += size_bytes
 
     @contextmanager
-    def of(self, job: Job) -> Iterator[None]:
+    def of(self, job: TransferJob) -> Iterator[None]:
         transfer = Transfer(job.source, job.size_bytes)
         _thread_state.transfer = transfer
         with self._lock:
@@ -134,20 +134,22 @@ class Workers:
     stop: Makes all running jobs end promptly.
     """
 
-    def __init__(self, at_once: int, stop: Callable[[], None], progress: Progress | None = None) -> None:
+    def __init__(self, at_once: int, stop: Callable[[], None], progress: TransferProgress | None = None) -> None:
         self.at_once = at_once
         self.slots = threading.BoundedSemaphore(at_once)
-        self.progress = progress or Progress()
+        self.progress = progress or TransferProgress()
         self._stop = stop
 
-    def run(self, jobs: Iterable[Job | Done], tick: Callable[[], None] = lambda: None) -> Iterator[Done]:
+    def run(
+        self, jobs: Iterable[TransferJob | JobResult], tick: Callable[[], None] = lambda: None
+    ) -> Iterator[JobResult]:
         """Runs jobs and yields their results in the order of completion. A JobResult among the jobs is passed through.
 
         Jobs are taken from the iterable only as the queue has space. tick() is called regularly in the iterating
         thread. If the iteration ends early, for example by Ctrl-C, the workers are stopped and awaited.
         """
         stream = iter(jobs)
-        waiting: set[Future[Done]] = set()
+        waiting: set[Future[JobResult]] = set()
         is_more = True
         with ThreadPoolExecutor(self.at_once, thread_name_prefix="transfer") as pool:
             try:
@@ -156,7 +158,7 @@ class Workers:
                         job = next(stream, None)
                         if job is None:
                             is_more, self.progress.is_complete = False, True
-                        elif isinstance(job, Done):
+                        elif isinstance(job, JobResult):
                             yield job
                         else:
                             self.progress.expect(job.size_bytes)
@@ -171,7 +173,7 @@ class Workers:
                     future.cancel()
                 raise
 
-    def _run_job(self, job: Job) -> Done:
+    def _run_job(self, job: TransferJob) -> JobResult:
         with self.progress.of(job):
             try:
                 return job.do()
@@ -206,8 +208,8 @@ class Workers:
                 raise
 
 
-def _failed(job: Job, why: str) -> Done:
-    return Done(Kind.FAILED, job.source, job.destination, job.size_bytes, why)
+def _failed(job: TransferJob, why: str) -> JobResult:
+    return JobResult(JobStatus.FAILED, job.source, job.destination, job.size_bytes, why)
 
 
 def _describe(error: OSError) -> str:

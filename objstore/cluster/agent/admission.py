@@ -16,12 +16,12 @@ from typing import Any
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.rebalance.changes import AddDrives, NewDrive, NodeAddress
-from objstore.cluster.rebalance.coordinator import Holder, VersionConflict
+from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup.drive_weights import WEIGHT_MAX
-from objstore.cluster.setup.node_layout import Shared, shared_in
+from objstore.cluster.setup.node_layout import SharedSecrets, shared_in
 from objstore.cluster.state import members as members_file
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
@@ -86,11 +86,16 @@ def applicant_of(fields: Fields) -> Applicant:
     )
 
 
-class Admission:
+class NodeAdmission:
     """The coordinator's side of a join."""
 
     def __init__(
-        self, directory: ClusterDirectory, membership: Membership, holder: Holder, tokens: TokenStore, clock: Clock
+        self,
+        directory: ClusterDirectory,
+        membership: Membership,
+        holder: RingCoordinator,
+        tokens: TokenStore,
+        clock: Clock,
     ) -> None:
         self._directory = directory
         self._membership = membership
@@ -100,13 +105,13 @@ class Admission:
         self._failures: OrderedDict[str, tuple[int, float]] = OrderedDict()
         self._expected: dict[str, float] = {}
 
-    def secrets(self, token_id: str, secret: str, address: str) -> tuple[Shared, Members]:
+    def secrets(self, token_id: str, secret: str, address: str) -> tuple[SharedSecrets, Members]:
         """Redeems a join token and returns the cluster's secrets and members. `address` is the caller's.
 
         Raises TokenRefused, TooManyGuesses or NotCoordinator, and OSError or ConfigError if the local files cannot be
         read.
         """
-        members = self._membership.require_holder()
+        members = self._membership.require_coordinator()
         now_s = self._clock.monotonic()
         count, since_s = self._failures.get(address, (0, now_s))
         if now_s - since_s > _FAILURE_WINDOW_S:
@@ -140,25 +145,25 @@ class Admission:
         now_s = self._clock.monotonic()
         return any(now_s - at_s < _EXPECTED_S for at_s in list(self._expected.values()))
 
-    def admit(self, applicant: Applicant) -> tuple[Members, Member]:
+    def admit(self, applicant: Applicant) -> tuple[Members, ClusterMember]:
         """Adds a node to the members and its drives to the rings. Repeating the call has no effect.
 
         Raises NotCoordinator, MembersError, ChangeRefused, and the errors of RingCoordinator.
         """
-        members = self._membership.require_holder()
+        members = self._membership.require_coordinator()
         node = _member(applicant, members)
         # Plan first, so that a node whose drives the rings would refuse does not become a member.
         plan = self._holder.plan(change) if (change := self._drives(applicant, node)) is not None else None
         if plan is not None and plan.refusals:
             raise ChangeRefused(*plan.refusals)
         if members.by_id(node.id) != node:
-            members = self._membership.change(lambda now: now.joined_by(node))
+            members = self._membership.change(lambda now: now.with_node(node))
             _log.info("node joined name=%s ip=%s zone=%s", node.name, node.ip, node.zone)
         self._add_drives(applicant, node)
         self._expected.pop(node.id, None)
         return self._membership.members, node
 
-    def _add_drives(self, applicant: Applicant, node: Member) -> None:
+    def _add_drives(self, applicant: Applicant, node: ClusterMember) -> None:
         for attempt in range(_ATTEMPTS):
             change = self._drives(applicant, node)
             if change is None:
@@ -171,7 +176,7 @@ class Admission:
             else:
                 _log.info("drives added node=%s count=%d rings=%d", node.name, len(change.drives), rings.version)
 
-    def _drives(self, applicant: Applicant, node: Member) -> AddDrives | None:
+    def _drives(self, applicant: Applicant, node: ClusterMember) -> AddDrives | None:
         """Returns the change that adds the applicant's drives that are in no ring yet, or None if there are none."""
         present = {
             device.device
@@ -182,19 +187,19 @@ class Admission:
         return AddDrives(address_of(node), node.zone_number, new) if new else None
 
 
-def address_of(node: Member) -> NodeAddress:
+def address_of(node: ClusterMember) -> NodeAddress:
     """Returns the address by which changes refer to a member."""
     return NodeAddress(node.name, node.ip, *(node.ports[kind] for kind in STORAGE_KINDS))
 
 
-def _member(applicant: Applicant, members: Members) -> Member:
+def _member(applicant: Applicant, members: Members) -> ClusterMember:
     known = members.by_id(applicant.id)
     if known is not None and known.fingerprint != applicant.fingerprint:
         raise members_file.MembersError(
             f"node id {applicant.id} belongs to {known.name}, which has a different certificate"
         )
     name = known.name if known is not None else applicant.name or members_file.free_name(members)
-    node = Member(
+    node = ClusterMember(
         applicant.id,
         name,
         applicant.zone,
@@ -204,5 +209,5 @@ def _member(applicant: Applicant, members: Members) -> Member:
         applicant.fingerprint,
         applicant.ports,
     )
-    members.joined_by(node)
+    members.with_node(node)
     return node

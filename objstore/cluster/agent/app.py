@@ -19,8 +19,8 @@ from objstore.cluster.agent.admission import TooManyGuesses
 from objstore.cluster.agent.service import Agent
 from objstore.cluster.rebalance.coordinator import ForeignRing, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.messages import refusal
-from objstore.cluster.state.membership import NotHolder
+from objstore.cluster.rebalance.messages import encode_refusal
+from objstore.cluster.state.membership import NotCoordinator
 from objstore.cluster.state.ring_pack import BYTES_MAX
 from objstore.cluster.trust.signature import NotSigned, UnknownKey, is_digest_of
 from objstore.cluster.trust.token_store import TokenRefused
@@ -38,7 +38,7 @@ _CHANGE = 16 << 20
 _OCTETS = "application/octet-stream"
 _log = logging.getLogger("objstore.agent")
 
-InThread = Callable[[Callable[[], bytes]], bytes]
+ThreadRunner = Callable[[Callable[[], bytes]], bytes]
 """Runs a blocking call in a native thread, and returns its result or raises its exception."""
 
 
@@ -89,7 +89,7 @@ _JOIN = ("POST", "/v1/join")
 
 
 class AgentApp:
-    def __init__(self, agent: Agent, in_thread: InThread) -> None:
+    def __init__(self, agent: Agent, in_thread: ThreadRunner) -> None:
         self._agent = agent
         self._in_thread = in_thread
 
@@ -135,7 +135,7 @@ def _body(request: Request, limit: int) -> bytes:
 
 def _error(error: Exception, request: Request) -> Response:
     if isinstance(error, VersionConflict | ChangeRefused | ForeignRing):
-        return Response(HTTPStatus.CONFLICT, {"content-type": JSON}, refusal(error))
+        return Response(HTTPStatus.CONFLICT, {"content-type": JSON}, encode_refusal(error))
     status = _STATUS.get(type(error))
     if status is not None or isinstance(error, BadRequest):
         return _error_response(status or HTTPStatus.BAD_REQUEST, str(error))
@@ -159,7 +159,7 @@ _STATUS: dict[type[Exception], int] = {
     UnknownKey: HTTPStatus.FORBIDDEN,
     TokenRefused: HTTPStatus.FORBIDDEN,
     TooManyGuesses: HTTPStatus.TOO_MANY_REQUESTS,
-    NotHolder: HTTPStatus.CONFLICT,
+    NotCoordinator: HTTPStatus.CONFLICT,
 }
 
 

@@ -9,51 +9,60 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from objstore.cluster.agent.rpc import ASK_S, PLAN_S, AccessKeyLine, Calls, Refusing, TokenKey, UserLine, peer_of
+from objstore.cluster.agent.rpc import (
+    PLAN_S,
+    REQUEST_TIMEOUT_S,
+    AccessKeyLine,
+    AgentRefused,
+    AgentRpc,
+    TokenKey,
+    UserLine,
+    peer_of,
+)
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.rebalance.changes import Change
-from objstore.cluster.rebalance.local_drives import Look
-from objstore.cluster.rebalance.messages import asked, plan_of
-from objstore.cluster.rebalance.plan import ChangePlan, Usage
-from objstore.cluster.state.members import Member, Members
-from objstore.cluster.state.node_state import ClusterFacts
+from objstore.cluster.rebalance.local_drives import DriveInspection
+from objstore.cluster.rebalance.messages import encode_request, plan_of
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
+from objstore.cluster.state.members import ClusterMember, Members
+from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import Fields
-from objstore.cluster.trust.channel import ChannelError, Peer
-from objstore.cluster.trust.cluster_key import KeyRing
+from objstore.cluster.trust.channel import AgentPeer, ChannelError
+from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.runtime.disk.fs import Fs
 
 
-class HolderClient:
+class CoordinatorClient:
     """A Planner (cluster/rebalance/coordinator.py) that runs on whichever node is the coordinator.
 
     In addition to a Planner's errors, every method raises ChannelError if the peer does not respond or refuses. The
     message is meant for the user.
     """
 
-    def __init__(self, members: Members, me: Member, calls: Calls) -> None:
+    def __init__(self, members: Members, me: ClusterMember, calls: AgentRpc) -> None:
         self.members = members
         self.me = me
         self._calls = calls
 
     @property
-    def is_holder(self) -> bool:
+    def is_coordinator(self) -> bool:
         """Whether this node is the coordinator."""
         return self.members.holder == self.me.id
 
     @property
-    def holder(self) -> Peer:
+    def holder(self) -> AgentPeer:
         return peer_of(self.members.holding)
 
     @contextmanager
-    def _at_coordinator(self) -> Iterator[Peer]:
+    def _at_coordinator(self) -> Iterator[AgentPeer]:
         """Yields the coordinator's address. If the coordinator is unreachable, adds its name and the next step to the
         error."""
         try:
             yield self.holder
-        except Refusing:
+        except AgentRefused:
             raise
         except ChannelError as error:
             raise ChannelError(
@@ -66,33 +75,33 @@ class HolderClient:
             body = self._calls.body_of(coordinator, "GET", "/v1/version", timeout_s=PLAN_S)
         return Fields.parse(body, "response").number("version")
 
-    def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
-        body = asked(change, usage)
+    def plan(self, change: Change, usage: DriveUsage | None = None) -> ChangePlan:
+        body = encode_request(change, usage)
         with self._at_coordinator() as coordinator:
             return plan_of(
                 self._calls.body_of(coordinator, "POST", "/v1/plan", body, timeout_s=PLAN_S, answer_max=BYTES_MAX)
             )
 
-    def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet:
+    def apply(self, change: Change, expected_version: int, usage: DriveUsage | None = None) -> RingSet:
         """Applies a change. Raises VersionConflict, ChangeRefused or ForeignRing. After a ChannelError the change may
         or may not have been applied."""
-        body = asked(change, usage, expected_version)
+        body = encode_request(change, usage, expected_version)
         with self._at_coordinator() as coordinator:
             response = self._calls.body_of(
                 coordinator, "POST", "/v1/apply", body, timeout_s=PLAN_S, answer_max=BYTES_MAX
             )
         return unpacked(response)[1]
 
-    def facts(self, timeout_s: float = ASK_S) -> ClusterFacts:
+    def facts(self, timeout_s: float = REQUEST_TIMEOUT_S) -> ClusterView:
         """Returns the coordinator's view of all nodes."""
         with self._at_coordinator() as coordinator:
             return self._calls.facts(coordinator, timeout_s)
 
-    def local_facts(self, timeout_s: float) -> ClusterFacts:
+    def local_view(self, timeout_s: float) -> ClusterView:
         """Returns the view that this node's agent last received from the coordinator."""
         return self._calls.facts(peer_of(self.me), timeout_s)
 
-    def push(self, *, is_forced: bool) -> ClusterFacts:
+    def push(self, *, is_forced: bool) -> ClusterView:
         """Pushes the coordinator's rings to every node now and returns the resulting view. With `is_forced`, the rings
         also replace files that were copied by hand."""
         with self._at_coordinator() as coordinator:
@@ -103,27 +112,27 @@ class HolderClient:
         with self._at_coordinator() as coordinator:
             self._calls.pause(coordinator, is_paused=is_paused)
 
-    def change_user(self, node: Member, line: UserLine) -> None:
+    def change_user(self, node: ClusterMember, line: UserLine) -> None:
         """Adds, changes or removes a user of one node's proxy."""
         self._calls.change_user(peer_of(node), line)
 
-    def put_access_keys(self, node: Member, lines: Sequence[AccessKeyLine]) -> None:
+    def put_access_keys(self, node: ClusterMember, lines: Sequence[AccessKeyLine]) -> None:
         """Sends new or revoked access keys to one node's proxy."""
         self._calls.put_access_keys(peer_of(node), lines)
 
-    def report(self, node: Member, name: str) -> Fields:
+    def report(self, node: ClusterMember, name: str) -> Fields:
         """Returns a report of any node. See AgentRpc.report()."""
         return self._calls.report(peer_of(node), name)
 
-    def look(self, node: Member, held: Sequence[str], new: str) -> Look:
+    def look(self, node: ClusterMember, held: Sequence[str], new: str) -> DriveInspection:
         """Inspects drives of any node."""
         return self._calls.look(peer_of(node), held, new)
 
-    def prepare(self, node: Member, drive: str, *, may_have_data: bool) -> None:
+    def prepare(self, node: ClusterMember, drive: str, *, may_have_data: bool) -> None:
         """Prepares a drive of any node for addition to the rings."""
         self._calls.prepare(peer_of(node), drive, may_have_data=may_have_data)
 
-    def put_token_key(self, node: Member, key: TokenKey) -> None:
+    def put_token_key(self, node: ClusterMember, key: TokenKey) -> None:
         """Installs a token key in one node's proxy."""
         self._calls.put_token_key(peer_of(node), key)
 
@@ -141,7 +150,7 @@ class HolderClient:
         return self._calls.take_over(peer_of(self.me), is_lost=is_lost)
 
 
-def connect(directory: ClusterDirectory) -> HolderClient:
+def connect(directory: ClusterDirectory) -> CoordinatorClient:
     """Returns a client for the node in a directory.
 
     Raises CertificateError, KeyFileError or MembersError, the last also if there is no members file (see
@@ -149,10 +158,10 @@ def connect(directory: ClusterDirectory) -> HolderClient:
     """
     membership, _ = own_membership(directory.etc, Fs())
     assert membership.me is not None, "found by its certificate"
-    calls = Calls(KeyRing(directory.etc, Fs()).signing, membership.node_id)
-    return HolderClient(membership.members, membership.me, calls)
+    calls = AgentRpc(ClusterKeyStore(directory.etc, Fs()).signing, membership.node_id)
+    return CoordinatorClient(membership.members, membership.me, calls)
 
 
-def is_of_several(directory: ClusterDirectory) -> bool:
+def is_multi_node(directory: ClusterDirectory) -> bool:
     """Returns whether a directory is one node of a cluster whose rings are changed by the coordinator's agent."""
     return directory.members_file.exists()

@@ -14,17 +14,24 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from objstore.cluster.agent.rpc import PUSH_S, Calls, peer_of
+from objstore.cluster.agent.rpc import PUSH_S, AgentRpc, peer_of
 from objstore.cluster.fan_out import AT_ONCE, AtOnce
-from objstore.cluster.rebalance.coordinator import ForeignRing, Holder
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.rebalance.coordinator import ForeignRing, RingCoordinator
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
-from objstore.cluster.state.node_state import ClusterFacts, NodeFact, NodeState, Push, facts_body, lacking
+from objstore.cluster.state.node_state import (
+    ClusterView,
+    NodeState,
+    ObservedNode,
+    PushPlan,
+    encode_cluster_view,
+    plan_push,
+)
 from objstore.cluster.state.ring_install import InstalledRings, RingState
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import packed
 from objstore.cluster.trust.channel import ChannelError
-from objstore.cluster.trust.cluster_key import ClusterKey, KeyStamp, key_body
+from objstore.cluster.trust.cluster_key import ClusterKey, KeyVersion, key_body
 from objstore.core.errors import DomainError
 from objstore.runtime.net.listen import Address
 
@@ -52,7 +59,7 @@ class _NodeReply:
 class _RoundData:
     """The data that a round sends to all nodes. Each body is encoded once, and the rings only if a node needs them."""
 
-    facts: ClusterFacts
+    facts: ClusterView
     members: Members
     own: RingSet | None
     is_forced: bool
@@ -60,7 +67,7 @@ class _RoundData:
 
     @cached_property
     def facts_body(self) -> bytes:
-        return facts_body(self.facts)
+        return encode_cluster_view(self.facts)
 
     @cached_property
     def members_body(self) -> bytes:
@@ -78,13 +85,13 @@ class Distribution:
     def __init__(
         self,
         membership: Membership,
-        holder: Holder,
+        holder: RingCoordinator,
         installed: InstalledRings,
-        calls: Calls,
+        calls: AgentRpc,
         at_once: AtOnce,
         monotonic: Callable[[], float] = time.monotonic,
         settled: Callable[[], int] = lambda: 0,
-        steps: Callable[[ClusterFacts, frozenset[Address]], str] = lambda facts, known: "",
+        steps: Callable[[ClusterView, frozenset[Address]], str] = lambda facts, known: "",
         key: Callable[[], ClusterKey] | None = None,
         voteless: Callable[[], int] = lambda: 0,
         unavailable: Callable[[], tuple[str, ...]] = tuple,
@@ -114,7 +121,7 @@ class Distribution:
         self._own: RingSet | None = None
         self._foreign: tuple[str, ...] = ()
 
-    def round(self, *, is_forced: bool = False) -> ClusterFacts:
+    def round(self, *, is_forced: bool = False) -> ClusterView:
         """Polls every node, pushes what it lacks, and returns the resulting view of the cluster.
 
         With `is_forced`, rings that were copied by hand are replaced too. Raises OSError or DomainError for errors in
@@ -149,11 +156,11 @@ class Distribution:
         """Returns one message for each node that did not respond in the last round."""
         return [reply.problem for reply in self._replies.values() if reply.is_silent]
 
-    def key_stamps(self) -> dict[str, KeyStamp]:
+    def key_versions(self) -> dict[str, KeyVersion]:
         """Returns the key version that each node last reported, by node id. Nodes that never responded are omitted."""
         return {node_id: reply.state.key for node_id, reply in self._replies.items() if reply.state is not None}
 
-    def facts(self) -> ClusterFacts:
+    def facts(self) -> ClusterView:
         """Returns the view of the cluster as of the last round, with the current state of the coordinator's own
         files."""
         members = self._membership.members
@@ -161,28 +168,30 @@ class Distribution:
         if self._own is not None:
             version, digests = self._own.version, {name: digest for name, (digest, _) in self._own.files.items()}
         nodes = tuple(map(self._observed, members.nodes))
-        return ClusterFacts(members.holding.name, version, digests, nodes, self._foreign, steps=self._steps)
+        return ClusterView(members.holding.name, version, digests, nodes, self._foreign, steps=self._steps)
 
     def _read_own(self) -> None:
-        self._membership.require_holder()
+        self._membership.require_coordinator()
         try:
             self._own, self._foreign = self._coordinator.rings(), ()
         except ForeignRing as error:
             # The origin of the rings is unknown, so no rings are sent until an operator has resolved it.
             self._own, self._foreign = None, error.reasons
 
-    def _observed(self, node: Member) -> NodeFact:
+    def _observed(self, node: ClusterMember) -> ObservedNode:
         if node.id == self._membership.node_id:
             of_drives = self._converged(), self._stale_partitions(), self._unavailable()
-            return NodeFact(node.name, node.ip, 0.0, self._installed.state(), "", *of_drives)
+            return ObservedNode(node.name, node.ip, 0.0, self._installed.state(), "", *of_drives)
         reply = self._replies.get(node.id, _NodeReply())
         state = reply.state or NodeState((0, 0), "", RingState(0, {}))
         age_s = None if reply.at_s is None else max(0.0, self._monotonic() - reply.at_s)
-        return NodeFact(
+        return ObservedNode(
             node.name, node.ip, age_s, state.rings, reply.problem, state.settled, state.voteless, state.unavailable
         )
 
-    def _visits(self, group: Sequence[Member], sent: _RoundData, replies: dict[str, _NodeReply]) -> Callable[[], None]:
+    def _visits(
+        self, group: Sequence[ClusterMember], sent: _RoundData, replies: dict[str, _NodeReply]
+    ) -> Callable[[], None]:
         """Returns a function for one thread, which contacts a group of nodes in sequence and stores their replies in
         `replies`. The function raises nothing."""
 
@@ -192,7 +201,7 @@ class Distribution:
 
         return visit
 
-    def _visit(self, node: Member, sent: _RoundData) -> _NodeReply:
+    def _visit(self, node: ClusterMember, sent: _RoundData) -> _NodeReply:
         try:
             return self._synchronize(node, sent)
         except (DomainError, OSError) as error:
@@ -200,16 +209,16 @@ class Distribution:
         except Exception as error:  # One node's failure must not end the round for the others.
             return _NodeReply(problem=f"{node.name}: unexpected {type(error).__name__}")
 
-    def _synchronize(self, node: Member, sent: _RoundData) -> _NodeReply:
+    def _synchronize(self, node: ClusterMember, sent: _RoundData) -> _NodeReply:
         peer, members = peer_of(node), sent.members
         state = self._calls.round(peer, sent.facts_body)
         if state.members > members.stamp or (state.members[0] == members.term and state.holder != members.holder):
             return self._step_down(node, state)
         if sent.own is None:  # The coordinator has foreign rings, so it does not compare them with the node's.
-            push = Push(state.members < members.stamp, False)
+            push = PushPlan(state.members < members.stamp, False)
         else:
             rings = RingState(sent.facts.version, sent.facts.digests)
-            push = lacking(node.name, members.stamp, rings, state, is_forced=sent.is_forced)
+            push = plan_push(node.name, members.stamp, rings, state, is_forced=sent.is_forced)
         problem = push.problem
         try:
             if push.members:
@@ -225,7 +234,7 @@ class Distribution:
             problem = f"{node.name}: {error}"
         return _NodeReply(self._monotonic(), state, problem)
 
-    def _step_down(self, node: Member, state: NodeState) -> _NodeReply:
+    def _step_down(self, node: ClusterMember, state: NodeState) -> _NodeReply:
         """Handles a node that reports another coordinator. This coordinator steps down, or reports why it cannot."""
         try:
             self._membership.adopt(self._calls.members(peer_of(node)))

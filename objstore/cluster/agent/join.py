@@ -26,30 +26,30 @@ from pathlib import Path
 from typing import TypeVar
 
 from objstore.cluster.agent.admission import Applicant
-from objstore.cluster.agent.join_draft import DRAFT, STATE, Begun, keep, resumed, shared_and_members
-from objstore.cluster.agent.rpc import PLAN_S, Calls, Refusing, refusing
+from objstore.cluster.agent.join_draft import DRAFT, STATE, JoinState, load_state, save_state, shared_and_members
+from objstore.cluster.agent.rpc import PLAN_S, AgentRefused, AgentRpc, error_of_response
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup import drive_weights, node_layout
-from objstore.cluster.setup.drives import Drives, check_data, check_unused
+from objstore.cluster.setup.drives import NodeDrives, check_data, check_unused
 from objstore.cluster.setup.first_node import AGENT_PORT, new_id
 from objstore.cluster.setup.init import InitError, check_directory, free_port
-from objstore.cluster.setup.node_layout import Proxy, Shared
+from objstore.cluster.setup.node_layout import ProxyListener, SharedSecrets
 from objstore.cluster.state import members as members_file
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust import certificate
-from objstore.cluster.trust.channel import Peer, exchange
+from objstore.cluster.trust.channel import AgentPeer, exchange
 from objstore.cluster.trust.cluster_key import KEY_FILE, TEXT_MAX
 from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.cluster.trust.join_token import Token
 from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.sync_state import mark_stale
 from objstore.http.status import HTTPStatus, is_success
 from objstore.ring.formats.ring_file import read as read_ring
-from objstore.ring.identity.drive_label import Label, remove_labels
+from objstore.ring.identity.drive_label import DriveLabel, remove_labels
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.net.listen import is_free, shown
+from objstore.runtime.net.listen import format_address, is_free
 
 T = TypeVar("T")
 _JOIN_S = 30.0
@@ -70,7 +70,7 @@ class JoinPlan:
     host: str
     port: int
     zone: str
-    drives: Drives
+    drives: NodeDrives
     ip: str = ""
     name: str = ""
     agent_port: int = AGENT_PORT
@@ -91,7 +91,7 @@ class KeyReplaced(JoinError):
 
 def join(
     directory: ClusterDirectory, plan: JoinPlan, token: Token | None, fs: Fs, say: Callable[[str], None]
-) -> Member:
+) -> ClusterMember:
     """Joins this machine to a cluster and returns its entry in the members.
 
     token: The join token. None resumes an interrupted join.
@@ -103,7 +103,7 @@ def join(
     check_directory(directory.root, fs)
     members_file.checked_zone(plan.zone)
     draft = directory.root / DRAFT
-    state = resumed(draft)
+    state = load_state(draft)
     if state is None:
         state = _begin(draft, plan, token, fs)
         say("received the cluster's secrets")
@@ -128,31 +128,31 @@ def _shown(weights: dict[str, int]) -> str:
     return ", ".join(f"{weight} ({name})" for name, weight in weights.items())
 
 
-def _begin(draft: Path, plan: JoinPlan, token: Token | None, fs: Fs) -> Begun:
+def _begin(draft: Path, plan: JoinPlan, token: Token | None, fs: Fs) -> JoinState:
     if token is None:
         raise JoinError("--token is missing; create one on a node of the cluster with: objstore node token DIR")
-    peer = Peer(plan.host, plan.port, token.fingerprint)
+    peer = AgentPeer(plan.host, plan.port, token.fingerprint)
     ip = plan.ip or _address_towards(peer)
     _require_local(ip, plan)
     first_port = node_layout.free_ports(ip, plan.base_port)
     node_id, identity = new_id(), certificate.new()
     shared, members = _redeem_token(peer, token, node_id)
-    state = Begun(node_id, ip, first_port, shared, members, identity, token.id)
+    state = JoinState(node_id, ip, first_port, shared, members, identity, token.id)
     shutil.rmtree(draft, ignore_errors=True)
-    keep(draft, state, fs)
+    save_state(draft, state, fs)
     return state
 
 
-def _renew(draft: Path, plan: JoinPlan, token: Token, state: Begun, fs: Fs) -> Begun:
+def _renew(draft: Path, plan: JoinPlan, token: Token, state: JoinState, fs: Fs) -> JoinState:
     """Fetches the secrets again with another token. The node keeps its identity, which the coordinator may know
     already."""
-    shared, members = _redeem_token(Peer(plan.host, plan.port, token.fingerprint), token, state.node_id)
+    shared, members = _redeem_token(AgentPeer(plan.host, plan.port, token.fingerprint), token, state.node_id)
     renewed = replace(state, shared=shared, members=members, token_id=token.id)
-    keep(draft, renewed, fs)
+    save_state(draft, renewed, fs)
     return renewed
 
 
-def _address_towards(peer: Peer) -> str:
+def _address_towards(peer: AgentPeer) -> str:
     """Returns the local address of a connection to the coordinator."""
     response = exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=_JOIN_S)
     return str(ipaddress.ip_address(response.local_ip.partition("%")[0]))
@@ -162,23 +162,25 @@ def _require_local(ip: str, plan: JoinPlan) -> None:
     """Raises JoinError."""
     if not is_free((ip, plan.agent_port)):
         raise JoinError(
-            f"{shown((ip, plan.agent_port))}: the address is in use or does not belong to this machine; choose "
+            f"{format_address((ip, plan.agent_port))}: the address is in use or does not belong to this machine; "
+            "choose "
             "another with --ip or --agent-port"
         )
     if plan.proxy_port:
         address = (plan.proxy_ip or ip, plan.proxy_port)
         if not is_free(address):
             raise JoinError(
-                f"{shown(address)}: the address is in use; choose another port for the proxy with --port, or use "
+                f"{format_address(address)}: the address is in use; "
+                "choose another port for the proxy with --port, or use "
                 "--no-proxy"
             )
 
 
-def _redeem_token(peer: Peer, token: Token, node_id: str) -> tuple[Shared, Members]:
+def _redeem_token(peer: AgentPeer, token: Token, node_id: str) -> tuple[SharedSecrets, Members]:
     body = json.dumps({"id": token.id, "secret": token.secret, "node": node_id}).encode()
     response = exchange(peer, "POST", "/v1/join", {}, body, timeout_s=_JOIN_S, answer_max=_RESPONSE_BYTES_MAX)
     if not is_success(response.status):
-        raise JoinError(str(refusing(peer, response)))
+        raise JoinError(str(error_of_response(peer, response)))
     try:
         return shared_and_members(Fields.parse(response.body, f"{peer}: response"))
     except BadFields as error:
@@ -188,7 +190,7 @@ def _redeem_token(peer: Peer, token: Token, node_id: str) -> tuple[Shared, Membe
 class _JoinSteps:
     """Steps 3 to 5 of a join."""
 
-    def __init__(self, directory: ClusterDirectory, draft: Path, plan: JoinPlan, state: Begun, fs: Fs) -> None:
+    def __init__(self, directory: ClusterDirectory, draft: Path, plan: JoinPlan, state: JoinState, fs: Fs) -> None:
         self._directory = directory
         self._draft = draft
         self._plan = plan
@@ -196,24 +198,24 @@ class _JoinSteps:
         self._fs = fs
         self._key = parse_key(state.shared.key, "key")
         self._signing = self._key.signing
-        self._calls = Calls(lambda: self._signing, state.node_id)
+        self._calls = AgentRpc(lambda: self._signing, state.node_id)
 
     @property
-    def _coordinator(self) -> Peer:
+    def _coordinator(self) -> AgentPeer:
         """The coordinator, at the address that the user gave, because the one in the members file may be unreachable
         from here. In a resumed join this may be a different node from the one that issued the token."""
         host, port, members = self._plan.host, self._plan.port, self._state.members
         named = next((node for node in members.nodes if (node.ip, node.agent_port) == (host, port)), members.holding)
-        return Peer(host, port, named.fingerprint)
+        return AgentPeer(host, port, named.fingerprint)
 
     @property
     def weights(self) -> dict[str, int]:
         """Raises OSError."""
         is_by_size = self._state.members.weights_by_size
-        weights = drive_weights.of(self._plan.drives.paths, self._plan.weight, is_by_size=is_by_size)
+        weights = drive_weights.weights_of(self._plan.drives.paths, self._plan.weight, is_by_size=is_by_size)
         return {name: int(weight) for name, weight in weights.items()}
 
-    def admitted(self) -> tuple[Member, Members]:
+    def admitted(self) -> tuple[ClusterMember, Members]:
         self._clear()
         node_layout.write_shared(self._draft, self._state.shared)
         check_data(self._plan.drives, load_cluster(self._draft).secrets)
@@ -241,17 +243,19 @@ class _JoinSteps:
             raise JoinError(f"{self._coordinator}: did not add this node to the members; run the same command again")
         return node, members
 
-    def _is_in_use(self, label: Label) -> bool:
+    def _is_in_use(self, label: DriveLabel) -> bool:
         # A resumed join may have put this node's own drives into the rings already.
         others = [node for node in self._state.members.nodes if node.id != self._state.node_id]
-        addresses = {shown((node.ip, port)) for node in others for port in node.ports.values()}
+        addresses = {format_address((node.ip, port)) for node in others for port in node.ports.values()}
         return label.addresses[0] in addresses and label.place in self._places_in_rings
 
     @cached_property
     def _places_in_rings(self) -> set[str]:
         rings = self._with_any_key(lambda: self._calls.rings(self._coordinator))
         devices = [device for _, data in rings.files.values() for device in read_ring(io.BytesIO(data)).devices]
-        return {f"{shown((device.ip, device.port))}/{device.device}" for device in devices if device is not None}
+        return {
+            f"{format_address((device.ip, device.port))}/{device.device}" for device in devices if device is not None
+        }
 
     def _with_any_key(self, call: Callable[[], T]) -> T:
         """Calls the coordinator with each accepted key in turn, because a rotation may be in progress. Raises
@@ -260,7 +264,7 @@ class _JoinSteps:
             self._signing = key
             try:
                 return call()
-            except Refusing as error:
+            except AgentRefused as error:
                 if error.status != HTTPStatus.FORBIDDEN:
                     raise
         raise KeyReplaced(
@@ -279,18 +283,18 @@ class _JoinSteps:
             self._fs.replace_file(str(self._draft / KEY_FILE), f"{key.text()}\n".encode(), 0o600)
             self._key, self._signing = key, key.signing
 
-    def files(self, node: Member, members: Members) -> None:
+    def files(self, node: ClusterMember, members: Members) -> None:
         draft, state, plan = self._draft, self._state, self._plan
         for drive in plan.drives.paths:
             remove_labels(self._fs, drive)
-            withhold(self._fs, drive)
+            mark_stale(self._fs, drive)
         rings = self._calls.rings(self._coordinator)
         InstalledRings(draft, self._fs).install(rings)
         node_layout.write_identity(draft, state.identity)
         node_layout.write_node(draft, node, members, plan.drives)
         if plan.proxy_port is not None:
             ip = plan.proxy_ip or node.ip
-            proxy = Proxy(ip, plan.proxy_port or free_port(ip), plan.proxy_workers)
+            proxy = ProxyListener(ip, plan.proxy_port or free_port(ip), plan.proxy_workers)
             node_layout.write_proxy(draft, proxy, state.shared)
         members_file.write(draft, members, self._fs)
         draft.chmod(0o755)

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from objstore.cluster.setup import node_layout
-from objstore.cluster.setup.node_layout import Shared
+from objstore.cluster.setup.node_layout import SharedSecrets
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import Members
 from objstore.cluster.strict_json import BadFields, Fields
@@ -24,32 +24,32 @@ STATE = "join.json"
 
 
 @dataclass(frozen=True, slots=True)
-class Begun:
+class JoinState:
     """The identity of the joining node, and the secrets and members that it received for the token `token_id`."""
 
     node_id: str
     ip: str
     first_port: int
-    shared: Shared
+    shared: SharedSecrets
     members: Members
     identity: Certificate
     token_id: str = ""
 
 
-def shared_and_members(fields: Fields) -> tuple[Shared, Members]:
+def shared_and_members(fields: Fields) -> tuple[SharedSecrets, Members]:
     """Parses the secrets and members that a token is exchanged for. Raises BadFields or MembersError."""
     text = fields.long_text("members", members_file.BYTES_MAX)
     return node_layout.shared_of(fields.object("shared")), members_file.parse(text.encode(), "members")
 
 
-def keep(draft: Path, begun: Begun, fs: Fs) -> None:
+def save_state(draft: Path, begun: JoinState, fs: Fs) -> None:
     """Writes the state durably. Raises OSError."""
     draft.mkdir(mode=0o700, exist_ok=True)
     fs.replace_file(str(draft / STATE), _text(begun).encode(), 0o600)
     fs.sync_directory(str(draft.parent))
 
 
-def _text(begun: Begun) -> str:
+def _text(begun: JoinState) -> str:
     return json.dumps(
         {
             "node_id": begun.node_id,
@@ -65,12 +65,12 @@ def _text(begun: Begun) -> str:
     )
 
 
-def resumed(draft: Path) -> Begun | None:
+def load_state(draft: Path) -> JoinState | None:
     """Returns the state of a join that was interrupted after it used its token, or None if there is none."""
     try:
         fields = Fields.parse((draft / STATE).read_bytes(), str(draft / STATE))
         shared, members = shared_and_members(fields)
-        return Begun(
+        return JoinState(
             fields.hexadecimal("node_id", 8),
             fields.text("ip"),
             fields.number("first_port", 1, 65535),

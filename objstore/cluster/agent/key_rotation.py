@@ -13,12 +13,12 @@ import logging
 from collections.abc import Callable, Mapping
 
 from objstore.cluster.state.members import Members
-from objstore.cluster.trust.cluster_key import OLDEST, KeyRing, KeyStamp, Phase, new_key
+from objstore.cluster.trust.cluster_key import OLDEST, ClusterKeyStore, KeyVersion, RotationPhase, new_key
 
 _log = logging.getLogger("objstore.agent")
 
 
-class Rotation:
+class KeyRotation:
     """The coordinator's side of a key rotation.
 
     on_replaced: Called before the old key is discarded.
@@ -30,7 +30,7 @@ class Rotation:
 
     def __init__(
         self,
-        keys: KeyRing,
+        keys: ClusterKeyStore,
         own_id: str,
         on_replaced: Callable[[], None] = lambda: None,
         is_joining: Callable[[], bool] = lambda: False,
@@ -42,9 +42,9 @@ class Rotation:
 
     @property
     def is_under_way(self) -> bool:
-        return self._keys.current.phase is not Phase.SETTLED
+        return self._keys.current.phase is not RotationPhase.SETTLED
 
-    def begin(self, reported: Mapping[str, KeyStamp]) -> None:
+    def begin(self, reported: Mapping[str, KeyVersion]) -> None:
         """Starts a rotation to a new key, unless one is in progress. Raises OSError without changing anything."""
         if not self.is_under_way:
             # Choose a generation after any that a lost coordinator may have started.
@@ -52,13 +52,13 @@ class Rotation:
             self._keys.adopt(self._keys.current.announcing(new_key(), generation))
             _log.info("cluster key: generation=%d announced", generation)
 
-    def go_on(self, members: Members, reported: Mapping[str, KeyStamp]) -> bool:
+    def go_on(self, members: Members, reported: Mapping[str, KeyVersion]) -> bool:
         """Enters the next phase if all nodes have confirmed the current one, and returns whether it did. Raises
         OSError."""
         if not self.is_under_way or self.lagging(members, reported):
             return False
         following = self._keys.current.following()
-        if following.phase is Phase.SETTLED:
+        if following.phase is RotationPhase.SETTLED:
             if self._is_joining():
                 return False
             self._on_replaced()
@@ -67,7 +67,7 @@ class Rotation:
         _log.info("cluster key: generation=%d %s", current.generation, current.phase.name.lower())
         return True
 
-    def lagging(self, members: Members, reported: Mapping[str, KeyStamp]) -> list[str]:
+    def lagging(self, members: Members, reported: Mapping[str, KeyVersion]) -> list[str]:
         """Returns the names of the nodes that have not confirmed the current phase."""
         stamp = self._keys.current.stamp
         others = [node for node in members.nodes if node.id != self._own_id]

@@ -11,21 +11,21 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from objstore.cluster.rebalance.local_drives import Look, look_of
-from objstore.cluster.rebalance.messages import refused
+from objstore.cluster.rebalance.local_drives import DriveInspection, inspection_of
+from objstore.cluster.rebalance.messages import decode_refusal
 from objstore.cluster.state import members as members_file
-from objstore.cluster.state.members import Member, Members
-from objstore.cluster.state.node_state import ClusterFacts, NodeState, node_state_of, parsed_facts
+from objstore.cluster.state.members import ClusterMember, Members
+from objstore.cluster.state.node_state import ClusterView, NodeState, node_state_of, parse_cluster_view
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.cluster.trust.channel import Answer, ChannelError, Peer, exchange
+from objstore.cluster.trust.channel import AgentPeer, AgentResponse, ChannelError, exchange
 from objstore.cluster.trust.signature import signed
 from objstore.http.status import HTTPStatus, is_success
 
 ROUND_S = 5.0
 """Timeout of each request in a round. It is short, so that a node that is down does not delay the others."""
-ASK_S = 15.0
+REQUEST_TIMEOUT_S = 15.0
 """Timeout of a request for which a user is waiting."""
 PUSH_S = 60.0
 """Timeout of a push of rings. A push that takes longer counts as failed and is retried."""
@@ -39,14 +39,14 @@ _USER_MAX = 4096
 _ROUND_RESPONSE_MAX = 1 << 18
 _REPORT_MAX = 1 << 22
 
-Exchange = Callable[..., Answer]
+Exchange = Callable[..., AgentResponse]
 """A function with the signature of channel.exchange()."""
 
 
-class Refusing(ChannelError):
+class AgentRefused(ChannelError):
     """The peer refused the request. The message contains its reason."""
 
-    def __init__(self, peer: Peer, status: int, reason: str) -> None:
+    def __init__(self, peer: AgentPeer, status: int, reason: str) -> None:
         super().__init__(f"{peer}: {reason}")
         self.status = status
 
@@ -113,7 +113,7 @@ def user_line_of(fields: Fields) -> UserLine:
 
 
 @dataclass(frozen=True, slots=True)
-class Calls:
+class AgentRpc:
     """The RPC client of one sender.
 
     key: Returns the cluster key that currently signs requests.
@@ -128,8 +128,15 @@ class Calls:
     now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000
 
     def ask(
-        self, peer: Peer, method: str, target: str, body: bytes = b"", *, timeout_s: float, answer_max: int = 1 << 20
-    ) -> Answer:
+        self,
+        peer: AgentPeer,
+        method: str,
+        target: str,
+        body: bytes = b"",
+        *,
+        timeout_s: float,
+        answer_max: int = 1 << 20,
+    ) -> AgentResponse:
         """Sends one signed request and returns the response, whatever its status. Raises ChannelError."""
         headers: Mapping[str, str] = signed(
             self.key(), peer.fingerprint, self.sender, method, target, body, self.now_ms()
@@ -137,113 +144,120 @@ class Calls:
         return self.exchange(peer, method, target, headers, body, timeout_s=timeout_s, answer_max=answer_max)
 
     def body_of(
-        self, peer: Peer, method: str, target: str, body: bytes = b"", *, timeout_s: float, answer_max: int = 1 << 20
+        self,
+        peer: AgentPeer,
+        method: str,
+        target: str,
+        body: bytes = b"",
+        *,
+        timeout_s: float,
+        answer_max: int = 1 << 20,
     ) -> bytes:
         """Sends one signed request and returns the body of a successful response. Raises ChannelError."""
         response = self.ask(peer, method, target, body, timeout_s=timeout_s, answer_max=answer_max)
         if not is_success(response.status):
-            raise refusing(peer, response)
+            raise error_of_response(peer, response)
         return response.body
 
-    def announce(self, peer: Peer) -> None:
+    def announce(self, peer: AgentPeer) -> None:
         """Requests an immediate round from the coordinator."""
         self.body_of(peer, "POST", "/v1/here", timeout_s=self.round_s)
 
     # Requests that the coordinator sends during a round
 
-    def round(self, peer: Peer, facts: bytes) -> NodeState:
+    def round(self, peer: AgentPeer, facts: bytes) -> NodeState:
         """Sends an encoded ClusterView to a node and returns the node's state. Raises ChannelError or BadFields."""
         body = self.body_of(peer, "POST", "/v1/round", facts, timeout_s=self.round_s, answer_max=_ROUND_RESPONSE_MAX)
         return node_state_of(Fields.parse(body, f"{peer}: state"))
 
-    def push_members(self, peer: Peer, members: bytes) -> None:
+    def push_members(self, peer: AgentPeer, members: bytes) -> None:
         """Sends the members file, as encoded by Members.to_json()."""
         self.body_of(peer, "PUT", "/v1/members", members, timeout_s=self.round_s)
 
-    def push_key(self, peer: Peer, key: bytes) -> None:
+    def push_key(self, peer: AgentPeer, key: bytes) -> None:
         """Sends the cluster key, in the format that Agent.adopt_key() expects."""
         self.body_of(peer, "PUT", "/v1/key", key, timeout_s=self.round_s)
 
-    def push_rings(self, peer: Peer, rings: bytes, *, is_forced: bool = False) -> None:
+    def push_rings(self, peer: AgentPeer, rings: bytes, *, is_forced: bool = False) -> None:
         """Sends rings, as encoded by ring_pack.packed()."""
         self.body_of(peer, "PUT", "/v1/rings/forced" if is_forced else "/v1/rings", rings, timeout_s=PUSH_S)
 
     # Other requests
 
-    def members(self, peer: Peer) -> Members:
+    def members(self, peer: AgentPeer) -> Members:
         """Raises ChannelError, MembersError."""
         return members_file.parse(self.body_of(peer, "GET", "/v1/members", timeout_s=self.round_s), f"{peer}: members")
 
-    def rings(self, peer: Peer) -> RingSet:
+    def rings(self, peer: AgentPeer) -> RingSet:
         """Raises ChannelError, BadRings."""
         return unpacked(self.body_of(peer, "GET", "/v1/rings", timeout_s=PUSH_S, answer_max=BYTES_MAX))[1]
 
-    def facts(self, peer: Peer, timeout_s: float = ASK_S) -> ClusterFacts:
+    def facts(self, peer: AgentPeer, timeout_s: float = REQUEST_TIMEOUT_S) -> ClusterView:
         """Raises ChannelError, BadFields."""
-        return parsed_facts(self.body_of(peer, "GET", "/v1/facts", timeout_s=timeout_s))
+        return parse_cluster_view(self.body_of(peer, "GET", "/v1/facts", timeout_s=timeout_s))
 
-    def push_all(self, peer: Peer, *, is_forced: bool) -> ClusterFacts:
+    def push_all(self, peer: AgentPeer, *, is_forced: bool) -> ClusterView:
         """Makes the coordinator push its rings to every node now. With `is_forced`, they replace files copied by
         hand."""
         body = json.dumps({"is_forced": is_forced}).encode()
-        return parsed_facts(self.body_of(peer, "POST", "/v1/push", body, timeout_s=PLAN_S))
+        return parse_cluster_view(self.body_of(peer, "POST", "/v1/push", body, timeout_s=PLAN_S))
 
-    def new_token(self, peer: Peer) -> str:
-        body = self.body_of(peer, "POST", "/v1/tokens", timeout_s=ASK_S)
+    def new_token(self, peer: AgentPeer) -> str:
+        body = self.body_of(peer, "POST", "/v1/tokens", timeout_s=REQUEST_TIMEOUT_S)
         return Fields.parse(body, "token").text("token")
 
-    def pause(self, peer: Peer, *, is_paused: bool) -> None:
+    def pause(self, peer: AgentPeer, *, is_paused: bool) -> None:
         """Pauses or resumes the automatic steps of changes. The coordinator contacts every node first."""
         self.body_of(peer, "POST", "/v1/steps", json.dumps({"is_paused": is_paused}).encode(), timeout_s=PLAN_S)
 
-    def put_token_key(self, peer: Peer, key: TokenKey) -> None:
+    def put_token_key(self, peer: AgentPeer, key: TokenKey) -> None:
         """Installs a token key in a node's proxy."""
         self.body_of(peer, "PUT", "/v1/token-key", key.to_json(), timeout_s=self.round_s)
 
-    def rotate_key(self, peer: Peer) -> str:
+    def rotate_key(self, peer: AgentPeer) -> str:
         """Makes the coordinator replace the cluster key, and returns a message that describes the progress."""
         body = self.body_of(peer, "POST", "/v1/rotate", timeout_s=PLAN_S)
         return Fields.parse(body, "response").text("text", 4096)
 
-    def change_user(self, peer: Peer, line: UserLine) -> None:
+    def change_user(self, peer: AgentPeer, line: UserLine) -> None:
         """Adds, changes or removes a user of a node's proxy."""
         self.body_of(peer, "PUT", "/v1/users", line.to_json(), timeout_s=self.round_s)
 
-    def put_access_keys(self, peer: Peer, lines: Sequence[AccessKeyLine]) -> None:
+    def put_access_keys(self, peer: AgentPeer, lines: Sequence[AccessKeyLine]) -> None:
         """Sends new or revoked access keys to a node's proxy, at most ACCESS_KEYS_MAX at a time."""
         self.body_of(peer, "PUT", "/v1/access-keys", access_keys_body(lines), timeout_s=self.round_s)
 
-    def report(self, peer: Peer, name: str) -> Fields:
+    def report(self, peer: AgentPeer, name: str) -> Fields:
         """Returns a node's "status" or "requests" report. Raises ChannelError or BadFields."""
         body = self.body_of(peer, "GET", f"/v1/reports/{name}", timeout_s=self.round_s, answer_max=_REPORT_MAX)
         return Fields.parse(body, f"{peer}: {name}")
 
-    def look(self, peer: Peer, held: Sequence[str], new: str) -> Look:
+    def look(self, peer: AgentPeer, held: Sequence[str], new: str) -> DriveInspection:
         """Runs LocalDrives.look() on a node. Raises ChannelError or BadFields."""
         body = json.dumps({"drives": [{"name": name} for name in held], "new": new}).encode()
         response = self.body_of(peer, "POST", "/v1/drives/look", body, timeout_s=DISK_S)
-        return look_of(Fields.parse(response, f"{peer}: drives"))
+        return inspection_of(Fields.parse(response, f"{peer}: drives"))
 
-    def prepare(self, peer: Peer, drive: str, *, may_have_data: bool) -> None:
+    def prepare(self, peer: AgentPeer, drive: str, *, may_have_data: bool) -> None:
         """Runs LocalDrives.prepare() on a node."""
         body = json.dumps({"drive": drive, "may_have_data": may_have_data}).encode()
         self.body_of(peer, "POST", "/v1/drives/ready", body, timeout_s=DISK_S)
 
-    def take_over(self, peer: Peer, *, is_lost: bool) -> str:
+    def take_over(self, peer: AgentPeer, *, is_lost: bool) -> str:
         """Makes a node the coordinator, and returns a message that describes what the node did."""
         body = json.dumps({"is_lost": is_lost}).encode()
         return Fields.parse(self.body_of(peer, "POST", "/v1/holder", body, timeout_s=PLAN_S), "response").text("text")
 
 
-def peer_of(member: Member) -> Peer:
-    return Peer(member.ip, member.agent_port, member.fingerprint)
+def peer_of(member: ClusterMember) -> AgentPeer:
+    return AgentPeer(member.ip, member.agent_port, member.fingerprint)
 
 
-def refusing(peer: Peer, answer: Answer) -> Exception:
+def error_of_response(peer: AgentPeer, answer: AgentResponse) -> Exception:
     """Returns the exception for a failed response. A 409 becomes the error that the coordinator raised."""
     if answer.status == HTTPStatus.CONFLICT:
-        return refused(answer.body)
+        return decode_refusal(answer.body)
     try:
-        return Refusing(peer, answer.status, Fields.parse(answer.body, "response").text("error", 4096))
+        return AgentRefused(peer, answer.status, Fields.parse(answer.body, "response").text("error", 4096))
     except BadFields:
-        return Refusing(peer, answer.status, f"status {answer.status} without a reason")
+        return AgentRefused(peer, answer.status, f"status {answer.status} without a reason")

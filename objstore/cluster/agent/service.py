@@ -14,13 +14,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from objstore.cluster.agent.admission import DRIVES_MAX, Admission, applicant_of
+from objstore.cluster.agent.admission import DRIVES_MAX, NodeAdmission, applicant_of
 from objstore.cluster.agent.distribution import Distribution
-from objstore.cluster.agent.key_rotation import Rotation
+from objstore.cluster.agent.key_rotation import KeyRotation
 from objstore.cluster.agent.rpc import (
     ROUND_S,
     AccessKeyLine,
-    Calls,
+    AgentRpc,
     TokenKey,
     UserLine,
     access_key_lines_of,
@@ -31,32 +31,32 @@ from objstore.cluster.agent.rpc import (
 from objstore.cluster.agent.succession import Succession
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import AtOnce
-from objstore.cluster.health.backfill import VotelessHere
-from objstore.cluster.health.convergence import Settlement
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.health.backfill import NodeDriveMonitor
+from objstore.cluster.health.convergence import Convergence
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import LocalDrives
 from objstore.cluster.rebalance.member_changes import MemberChanges
 from objstore.cluster.rebalance.messages import change_of
-from objstore.cluster.rebalance.steps import Steps
+from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import MembersError
-from objstore.cluster.state.membership import Membership, NotHolder
-from objstore.cluster.state.node_state import ClusterFacts, NodeState, aged, cluster_facts_of, facts_body
+from objstore.cluster.state.membership import Membership, NotCoordinator
+from objstore.cluster.state.node_state import ClusterView, NodeState, aged, cluster_view_of, encode_cluster_view
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.state.ring_pack import packed, unpacked
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust import certificate, join_token
-from objstore.cluster.trust.cluster_key import TEXT_MAX, KeyFileError, KeyRing, Phase
+from objstore.cluster.trust.cluster_key import TEXT_MAX, ClusterKeyStore, KeyFileError, RotationPhase
 from objstore.cluster.trust.cluster_key import parse as parse_key
 from objstore.cluster.trust.signature import Verifier
 from objstore.cluster.trust.token_store import TokenStore
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.runtime.clock import Clock, SystemClock
-from objstore.runtime.concurrency.timed_calls import of_drives
+from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import control
 
 T = TypeVar("T")
@@ -82,7 +82,7 @@ class OutdatedSender(DomainError):
     """The sender of rings or of a key is no longer the ring coordinator."""
 
 
-class DisksBusy(DomainError):
+class DrivesBusy(DomainError):
     """The maximum number of calls is already waiting for this node's drives."""
 
 
@@ -106,9 +106,9 @@ class Agent:
         self,
         directory: ClusterDirectory,
         membership: Membership,
-        keys: KeyRing,
+        keys: ClusterKeyStore,
         verifier: Verifier,
-        calls: Calls,
+        calls: AgentRpc,
         at_once: AtOnce,
         fs: Fs,
         clock: Clock,
@@ -130,13 +130,15 @@ class Agent:
         self._fs = fs
         self._clock = clock
         self._tokens = TokenStore(directory.etc, fs)
-        self._coordinator = Holder(directory.etc, fs, clock)
+        self._coordinator = RingCoordinator(directory.etc, fs, clock)
         self._installed = InstalledRings(directory.etc, fs)
-        self._admission = Admission(directory, membership, self._coordinator, self._tokens, clock)
+        self._admission = NodeAdmission(directory, membership, self._coordinator, self._tokens, clock)
         self._changes = MemberChanges(directory.etc, membership, self._coordinator)
-        self._steps = Steps(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
+        self._steps = StepScheduler(self._coordinator, clock, ForeignNodes(directory.etc, at_once, clock.monotonic))
         self._keys = keys
-        self._rotation = Rotation(keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting)
+        self._rotation = KeyRotation(
+            keys, membership.node_id, self._revoke_tokens, lambda: self._admission.is_expecting
+        )
         self._distribution = Distribution(
             membership,
             self._coordinator,
@@ -153,9 +155,9 @@ class Agent:
         self._succession = Succession(directory.etc, membership, self._coordinator, self._installed, calls, fs)
         self._changing = threading.Lock()
         self._changing_users = threading.Lock()
-        self._drive_monitor = VotelessHere(directory, clock)
+        self._drive_monitor = NodeDriveMonitor(directory, clock)
         self._drive_calls = threading.BoundedSemaphore(_DRIVE_CALLS_MAX)
-        self._received: tuple[float, ClusterFacts] | None = None
+        self._received: tuple[float, ClusterView] | None = None
 
     # Operations of the ring coordinator
 
@@ -165,22 +167,22 @@ class Agent:
         Returns True if the round produced changes that some nodes have not received yet. Raises OSError or DomainError
         for errors in the local files.
         """
-        if not self.membership.is_holder:
+        if not self.membership.is_coordinator:
             return False
         before = self._distribution.problems()
         try:
             has_advanced = self._advance(self._distribution.round())
-        except NotHolder:  # Another node took over during the round.
+        except NotCoordinator:  # Another node took over during the round.
             return False
         return has_advanced or self._distribution.problems() != before
 
-    def _advance(self, facts: ClusterFacts) -> bool:
+    def _advance(self, facts: ClusterView) -> bool:
         """Advances a rebalance or a key rotation. If another change holds the lock, this is left to the next round."""
         if not self._changing.acquire(blocking=False):
             return False
         try:
-            members = self.membership.require_holder()
-            has_other_key = self._rotation.go_on(members, self._distribution.key_stamps())
+            members = self.membership.require_coordinator()
+            has_other_key = self._rotation.go_on(members, self._distribution.key_versions())
             return self._steps.go_on(facts, members.server_addresses()) or has_other_key
         finally:
             self._changing.release()
@@ -191,12 +193,12 @@ class Agent:
         Raises ChannelError or CoordinatorRefused if the coordinator is down or has changed. The next regular round
         reaches this node in any case.
         """
-        if not self.membership.is_holder:
+        if not self.membership.is_coordinator:
             self._calls.announce(peer_of(self.membership.members.holding))
 
     def greet(self, _: bytes) -> bytes:
         """Handles another node's announcement that it has started."""
-        self.membership.require_holder()
+        self.membership.require_coordinator()
         self.wake()
         return b""
 
@@ -225,8 +227,10 @@ class Agent:
         return json.dumps(found).encode()
 
     def new_token(self, _: bytes) -> bytes:
-        members = self.membership.require_holder()
-        made = join_token.new(members.holding.fingerprint, shown((members.holding.ip, members.holding.agent_port)))
+        members = self.membership.require_coordinator()
+        made = join_token.new(
+            members.holding.fingerprint, format_address((members.holding.ip, members.holding.agent_port))
+        )
         self._tokens.add(made, int(self._clock.now().seconds))
         return json.dumps({"token": made.text()}).encode()
 
@@ -244,7 +248,7 @@ class Agent:
         return packed(rings, members.term)
 
     def version(self, _: bytes) -> bytes:
-        self.membership.require_holder()
+        self.membership.require_coordinator()
         return json.dumps({"version": self._coordinator.version()}).encode()
 
     def push(self, body: bytes) -> bytes:
@@ -252,9 +256,9 @@ class Agent:
 
         Commands of older releases send an empty body, which means a forced push.
         """
-        self.membership.require_holder()
+        self.membership.require_coordinator()
         is_forced = Fields.parse(body, "body").truth("is_forced") if body else True
-        return facts_body(self._distribution.round(is_forced=is_forced))
+        return encode_cluster_view(self._distribution.round(is_forced=is_forced))
 
     def pause(self, body: bytes) -> bytes:
         """Pauses or resumes the automatic steps of changes, according to "is_paused" in the body."""
@@ -274,13 +278,13 @@ class Agent:
                     f"{'; '.join(unresponsive)}; every node must receive the new key before the old one is discarded; "
                     "start the node, or remove it with: objstore node remove DIR NODE --lost"
                 )
-            self._rotation.begin(self._distribution.key_stamps())
-            for _step in Phase:
+            self._rotation.begin(self._distribution.key_versions())
+            for _step in RotationPhase:
                 # Each round distributes the current phase and collects the confirmations.
                 self._distribution.round()
-                if not self._rotation.go_on(members, self._distribution.key_stamps()):
+                if not self._rotation.go_on(members, self._distribution.key_versions()):
                     break
-            lagging = self._rotation.lagging(members, self._distribution.key_stamps())
+            lagging = self._rotation.lagging(members, self._distribution.key_versions())
         self.wake()
         return json.dumps({"text": self._key_text(lagging)}).encode()
 
@@ -319,7 +323,7 @@ class Agent:
 
     def receive_round(self, body: bytes) -> bytes:
         """Stores the coordinator's view of the cluster and returns this node's state."""
-        facts = cluster_facts_of(Fields.parse(body, "body"))
+        facts = cluster_view_of(Fields.parse(body, "body"))
         self._received = self._clock.monotonic(), facts
         members = self.membership.members
         stamp = self._keys.current.stamp
@@ -329,12 +333,12 @@ class Agent:
 
     def facts(self, _: bytes) -> bytes:
         """Returns the state of all nodes: the current view on the coordinator, and the last one received elsewhere."""
-        if self.membership.is_holder:
-            return facts_body(self._distribution.facts())
+        if self.membership.is_coordinator:
+            return encode_cluster_view(self._distribution.facts())
         if self._received is None:
-            return facts_body(ClusterFacts(self.membership.members.holding.name, 0, {}, (), (), 0.0))
+            return encode_cluster_view(ClusterView(self.membership.members.holding.name, 0, {}, (), (), 0.0))
         since_s, facts = self._received
-        return facts_body(aged(facts, self._clock.monotonic() - since_s))
+        return encode_cluster_view(aged(facts, self._clock.monotonic() - since_s))
 
     def members(self, _: bytes) -> bytes:
         return self.membership.members.to_json()
@@ -348,7 +352,7 @@ class Agent:
         fields = Fields.parse(body, "body")
         term = fields.number("term")
         members = self.membership.members
-        if term < members.term or self.membership.is_holder:
+        if term < members.term or self.membership.is_coordinator:
             raise OutdatedSender(
                 f"a key of term {term} is refused, because {members.holding.name} is the ring coordinator in term "
                 f"{members.term}"
@@ -404,7 +408,7 @@ class Agent:
         return self._read_drives(self._converged_version, 0)
 
     def _converged_version(self, node: str) -> int:
-        return Settlement(self._directory, node, self._fs, self._clock).version()
+        return Convergence(self._directory, node, self._fs, self._clock).version()
 
     def _stale_partitions(self) -> int:
         """Returns the number of partitions for which this node's drives are not in sync."""
@@ -427,14 +431,14 @@ class Agent:
                 return unknown  # Status reports the problem with these files.
 
         key = f"{self._directory.root}: {look.__name__}"
-        return of_drives({key: read}, DRIVES_S).get(key, unknown)
+        return call_on_drives({key: read}, DRIVES_S).get(key, unknown)
 
     @contextmanager
     def _drive_access(self) -> Iterator[None]:
         """Limits concurrent access to drives, so that a hung drive cannot block all threads of the agent. Raises
         DrivesBusy."""
         if not self._drive_calls.acquire(blocking=False):
-            raise DisksBusy("this node's drives are busy with other inspections, and one may be hung; try again")
+            raise DrivesBusy("this node's drives are busy with other inspections, and one may be hung; try again")
         try:
             yield
         finally:
@@ -458,7 +462,7 @@ class Agent:
 
     def rings(self, _: bytes) -> bytes:
         """Returns this node's rings. Raises RingsRefused if they differ from the set that was installed last."""
-        if self.membership.is_holder:
+        if self.membership.is_coordinator:
             return packed(self._coordinator.rings(), self.membership.members.term)
         return packed(self._installed.ring_set(), self.membership.members.term)
 
@@ -471,7 +475,7 @@ class Agent:
     def _install(self, body: bytes, *, is_forced: bool) -> bytes:
         term, rings = unpacked(body)
         members = self.membership.members
-        if term < members.term or self.membership.is_holder:
+        if term < members.term or self.membership.is_coordinator:
             raise OutdatedSender(
                 f"rings of term {term} are refused, because {members.holding.name} is the ring coordinator in term "
                 f"{members.term}"
@@ -488,10 +492,10 @@ class Agent:
         """
         with self._changing:
             self._distribution.round()
-            yield self.membership.require_holder()
+            yield self.membership.require_coordinator()
 
 
-def opened(
+def open_agent(
     directory: ClusterDirectory,
     at_once: AtOnce,
     *,
@@ -511,13 +515,13 @@ def opened(
     """
     etc, fs, clock = directory.etc, fs or Fs(), clock or SystemClock()
     membership, fingerprint = own_membership(etc, fs)
-    keys = KeyRing(etc, fs)
+    keys = ClusterKeyStore(etc, fs)
     now = clock.now
 
     def now_ms() -> int:
         return now().ticks // _TICKS_PER_MS
 
-    calls = Calls(keys.signing, membership.node_id, now_ms=now_ms, round_s=round_s)
+    calls = AgentRpc(keys.signing, membership.node_id, now_ms=now_ms, round_s=round_s)
     verifier = Verifier(keys.accepted, fingerprint, now_ms)
     return Agent(
         directory, membership, keys, verifier, calls, at_once, fs, clock, wake, users, token_keys, access_keys, reports

@@ -15,23 +15,23 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from objstore.cluster.agent.rpc import PUSH_S, Calls, peer_of
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.agent.rpc import PUSH_S, AgentRpc, peer_of
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import Members, MembersError
 from objstore.cluster.state.members import parse as parse_members
-from objstore.cluster.state.membership import Membership, NotHolder
+from objstore.cluster.state.membership import Membership, NotCoordinator
 from objstore.cluster.state.ring_install import InstalledRings, RingsRefused
 from objstore.cluster.state.ring_manifest import (
     BUILDER_SUFFIX,
     FILE_MODE,
     FILE_NAME,
-    Manifest,
+    RingManifest,
     is_ring_name,
     read_manifest,
 )
 from objstore.cluster.state.ring_pack import BYTES_MAX
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.cluster.trust.channel import ChannelError, Peer
+from objstore.cluster.trust.channel import AgentPeer, ChannelError
 from objstore.core.errors import DomainError
 from objstore.ring.builder.file import load_builder
 from objstore.runtime.disk.fs import Fs
@@ -43,7 +43,7 @@ _BUILDERS_MAX = 200
 _log = logging.getLogger("objstore.agent")
 
 
-class HolderSilent(DomainError):
+class CoordinatorUnresponsive(DomainError):
     """The coordinator did not respond to the request for a handover."""
 
 
@@ -51,7 +51,13 @@ class Succession:
     """Both sides of the transfer, for one agent."""
 
     def __init__(
-        self, etc: Path, membership: Membership, holder: Holder, installed: InstalledRings, calls: Calls, fs: Fs
+        self,
+        etc: Path,
+        membership: Membership,
+        holder: RingCoordinator,
+        installed: InstalledRings,
+        calls: AgentRpc,
+        fs: Fs,
     ) -> None:
         self._etc = etc
         self._membership = membership
@@ -70,10 +76,10 @@ class Succession:
         """
         members = self._membership.members
         if members.holder != to:
-            self._membership.require_holder()
+            self._membership.require_coordinator()
             # Recover and adopt the files now, while this node is still allowed to change them.
             self._coordinator.rings()
-            members = self._membership.change(lambda now: now.held_by(to))
+            members = self._membership.change(lambda now: now.with_coordinator(to))
             _log.info("handed the coordinator role over to node=%s term=%d", members.holding.name, members.term)
         files = [*self._etc.glob(f"*{BUILDER_SUFFIX}"), *self._etc.glob("*.ring.gz"), self._etc / FILE_NAME]
         content = {path.name: base64.b64encode(path.read_bytes()).decode() for path in sorted(files)}
@@ -88,7 +94,7 @@ class Succession:
         Raises CoordinatorUnresponsive, NotCoordinator, DomainError or OSError. After an error, either nothing has
         changed or the call can be repeated.
         """
-        if self._membership.is_holder:
+        if self._membership.is_coordinator:
             return self._confirm() if is_lost else "this node is already the ring coordinator"
         before = self._membership.members.holding
         if is_lost:
@@ -98,19 +104,19 @@ class Succession:
         response = self._request_hand_over(before.name, peer)
         members, files = _handed_over(response, f"{peer}: handover")
         if members.holder != self._membership.node_id:
-            raise NotHolder(f"{before.name} has handed the coordinator role over to {members.holding.name}")
+            raise NotCoordinator(f"{before.name} has handed the coordinator role over to {members.holding.name}")
         # Check that the members are acceptable before any file is replaced.
         self._membership.is_newer(members)
         self._write(files)
         self._membership.adopt(members)
         return f"this node is now the ring coordinator; it received the builders from {before.name}"
 
-    def _request_hand_over(self, name: str, peer: Peer) -> bytes:
+    def _request_hand_over(self, name: str, peer: AgentPeer) -> bytes:
         body = json.dumps({"to": self._membership.node_id}).encode()
         try:
             return self._calls.body_of(peer, "POST", "/v1/handover", body, timeout_s=PUSH_S, answer_max=2 * BYTES_MAX)
         except ChannelError as error:
-            raise HolderSilent(
+            raise CoordinatorUnresponsive(
                 f"{name} did not hand over ({error}); start it and try again, or if it is permanently lost, run: "
                 "objstore node holder DIR --lost"
             ) from None
@@ -134,7 +140,7 @@ class Succession:
         return f"this node is the ring coordinator, now in term {members.term}; any other coordinator will step down"
 
     def _jump(self) -> None:
-        manifest = read_manifest(self._etc, self._fs) or Manifest()
+        manifest = read_manifest(self._etc, self._fs) or RingManifest()
         jumped = replace(manifest, version=manifest.version + TAKEN_OVER_JUMP)
         self._fs.replace_file(str(self._etc / FILE_NAME), jumped.to_bytes(), FILE_MODE)
 

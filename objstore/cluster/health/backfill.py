@@ -13,9 +13,9 @@ from pathlib import Path
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_problem, inspecting_guards
-from objstore.cluster.local.servers import ServerFile, glance, recon_directories
+from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DeviceUnavailable
 from objstore.ring.lookup import partitions_of
 from objstore.ring.model import Ring
@@ -25,7 +25,7 @@ from objstore.runtime.disk import failed_drives
 from objstore.runtime.disk.devices import Devices
 
 
-class Voteless:
+class BackfillCounter:
     """The counter of one node's stale partitions. Repeated calls are cheap, because unchanged files are not read
     again."""
 
@@ -33,7 +33,7 @@ class Voteless:
         """Stores the dependencies. `memory` is the node's recon cache directory."""
         self._cache = memory
         self._clock = clock
-        self._stores: dict[tuple[Path, str], Votes] = {}
+        self._stores: dict[tuple[Path, str], SyncStateStore] = {}
         self._assigned: dict[tuple[Path, str, int], tuple[Ring, frozenset[str]]] = {}
 
     def by_drive(
@@ -64,9 +64,9 @@ class Voteless:
                         found[device.device] += len(assigned - sync_state.under(ring.partition_count))
         return found
 
-    def _store_of(self, drives: Path, datadir: str) -> Votes:
+    def _store_of(self, drives: Path, datadir: str) -> SyncStateStore:
         if (drives, datadir) not in self._stores:
-            self._stores[drives, datadir] = Votes(drives, self._cache, datadir, self._clock)
+            self._stores[drives, datadir] = SyncStateStore(drives, self._cache, datadir, self._clock)
         return self._stores[drives, datadir]
 
     def _assigned_to(self, place: tuple[Path, str, int], ring: Ring) -> frozenset[str]:
@@ -80,14 +80,14 @@ class Voteless:
         return known[1]
 
 
-class VotelessHere:
+class NodeDriveMonitor:
     """The state of a node's drives, which its agent polls every few seconds."""
 
     def __init__(self, directory: ClusterDirectory, clock: Clock) -> None:
         self._directory = directory
         self._clock = clock
         self._node = ""
-        self._counter: Voteless | None = None
+        self._counter: BackfillCounter | None = None
         self._rings: dict[Path, ReloadingRing] = {}
 
     def count(self, node: str) -> int:
@@ -95,8 +95,8 @@ class VotelessHere:
         OSError."""
         if self._counter is None or node != self._node:
             self._node = node
-            self._counter = Voteless(recon_directories(self._directory)[node], self._clock)
-        servers = [server for server in glance(self._directory) if server.node == node]
+            self._counter = BackfillCounter(recon_directories(self._directory)[node], self._clock)
+        servers = [server for server in scan_servers(self._directory) if server.node == node]
         rings = {swift_dir: self._rings_in(swift_dir) for swift_dir in {server.swift_dir for server in servers}}
         return self._counter.by_drive(servers, rings).total()
 
@@ -106,7 +106,7 @@ class VotelessHere:
 
         Raises the same errors as count().
         """
-        servers = [server for server in glance(self._directory) if server.node == node]
+        servers = [server for server in scan_servers(self._directory) if server.node == node]
         failed = failed_drives.read(recon_directories(self._directory)[node])
         return tuple(sorted({name for server in servers for name in self._unavailable_to(server, failed)}))
 

@@ -19,11 +19,11 @@ from typing import Any
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local.identity import drive_paths
-from objstore.cluster.local.servers import RECON_KEY, glance
+from objstore.cluster.local.servers import RECON_KEY, scan_servers
 from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT
-from objstore.consistency.sync_state import WITHOUT_VOTE
+from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.daemon import recon
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
@@ -33,7 +33,7 @@ _WORKERS_MAX = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Settlement:
+class Convergence:
     """The convergence check of one node in a directory."""
 
     directory: ClusterDirectory
@@ -54,7 +54,7 @@ class Settlement:
             return 0
 
     def _is_since(self, since_s: float) -> bool:
-        servers = {server.role: server for server in glance(self.directory) if server.node == self.node}
+        servers = {server.role: server for server in scan_servers(self.directory) if server.node == self.node}
         now_s = self.clock.now().seconds
         for kind in STORAGE_KINDS:
             server = servers.get(f"{kind}-server")
@@ -91,7 +91,7 @@ def _is_good(entry: object, since_s: float, now_s: float) -> bool:
     if not isinstance(entry, Mapping):
         return False
     started_s, counts = _number(entry, "started"), entry.get("counts")
-    if isinstance(counts, Mapping) and counts.get(WITHOUT_VOTE):
+    if isinstance(counts, Mapping) and counts.get(STALE_PARTITIONS):
         return False
     return (
         entry.get("is_complete") is True

@@ -9,7 +9,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from objstore.cluster.health.rules import DiskFact
+from objstore.cluster.health.rules import DriveSnapshot
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.storage.files.quarantine import quarantined
 
@@ -17,19 +17,19 @@ PENDING_COUNTED = 20_000
 """Maximum number of async pendings counted on a drive. A larger number is reported as "at least" this many."""
 
 
-def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
+def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
     """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
     if not path.is_dir():
-        return DiskFact(node, path.name, f"missing: {os.path.normpath(path)} does not exist")
+        return DriveSnapshot(node, path.name, f"missing: {os.path.normpath(path)} does not exist")
     if mount_check and not os.path.ismount(path):
-        return DiskFact(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
+        return DriveSnapshot(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
     try:
         status = os.statvfs(path)
-        pending, is_bound_reached, oldest_s = pendings(path)
+        pending, is_bound_reached, oldest_s = count_async_pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
     except OSError as error:
-        return DiskFact(node, path.name, f"unreadable: {error.strerror}")
-    return DiskFact(
+        return DriveSnapshot(node, path.name, f"unreadable: {error.strerror}")
+    return DriveSnapshot(
         node,
         path.name,
         size=status.f_blocks * status.f_frsize,
@@ -42,7 +42,7 @@ def disk_fact(node: str, path: Path, mount_check: bool) -> DiskFact:
     )
 
 
-def pendings(device: Path, bound: int = PENDING_COUNTED) -> tuple[int, bool, float | None]:
+def count_async_pendings(device: Path, bound: int = PENDING_COUNTED) -> tuple[int, bool, float | None]:
     """Returns the number of async pendings on a drive, whether the bound was reached, and the time of the oldest.
 
     Raises OSError if the drive cannot be read.

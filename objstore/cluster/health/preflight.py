@@ -13,11 +13,11 @@ from objstore.cluster.local.drive_data import sampled
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster
-from objstore.config.server import FOR_PEOPLE
+from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 from objstore.wire.identity import cluster_id
 
 
@@ -47,7 +47,9 @@ def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str
     servers refuse it and status reports it.
     """
     mismatch = ""
-    for drive in sorted({path for server in servers if server.role not in FOR_PEOPLE for path in drive_paths(server)}):
+    for drive in sorted(
+        {path for server in servers if server.role not in CLIENT_FACING_ROLES for path in drive_paths(server)}
+    ):
         try:
             for file, is_ours in _evidence(drive, cluster):
                 if is_ours:
@@ -77,5 +79,5 @@ def _rings(cluster: Cluster) -> Iterator[tuple[str, str]]:
 
 
 def _some(addresses: set[tuple[str, int]]) -> str:
-    texts = [shown(address) for address in sorted(addresses)]
+    texts = [format_address(address) for address in sorted(addresses)]
     return ", ".join(texts[:3]) + (", …" if len(texts) > 3 else "")

@@ -37,14 +37,14 @@ PARTITIONS_COUNTED = 1 << 18
 """In a ring with more partitions than this, only every n-th is counted, so that counting takes well under a second."""
 
 
-class Verdict(enum.StrEnum):
+class ClusterHealth(enum.StrEnum):
     OK = "OK"
     DEGRADED = "DEGRADED"
     DATA_AT_RISK = "DATA AT RISK"
 
 
 @dataclass(frozen=True, slots=True)
-class Reason:
+class HealthProblem:
     """One reason why the cluster is not OK.
 
     severity: DEGRADED or DATA_AT_RISK.
@@ -53,14 +53,14 @@ class Reason:
     text: A one-line message for the user.
     """
 
-    severity: Verdict
+    severity: ClusterHealth
     what: str
     node: str
     text: str
 
 
 @dataclass(frozen=True, slots=True)
-class ProcessFact:
+class ProcessSnapshot:
     """A supervised process. `state` is starting, ready, held or draining (runtime/process/supervisor.py)."""
 
     role: str
@@ -69,7 +69,7 @@ class ProcessFact:
 
 
 @dataclass(frozen=True, slots=True)
-class DaemonFact:
+class DaemonSnapshot:
     """A daemon's report about itself (daemon/runner.py).
 
     started_s, elapsed_s: The start and duration of its last pass, or None before the first.
@@ -90,7 +90,7 @@ class DaemonFact:
 
 
 @dataclass(frozen=True, slots=True)
-class DiskFact:
+class DriveSnapshot:
     """The state of a drive.
 
     problem: Why the drive cannot be used, or "" if it can. With a problem, the measurements keep their defaults.
@@ -117,7 +117,7 @@ class DiskFact:
 
 
 @dataclass(frozen=True, slots=True)
-class ReplicationFact:
+class ReplicationSnapshot:
     """The time at which a node's account, container or object replicator finished its last pass."""
 
     node: str
@@ -126,7 +126,7 @@ class ReplicationFact:
 
 
 @dataclass(frozen=True, slots=True)
-class CopiesFact:
+class MissingReplicas:
     """The partitions of a ring that have unavailable replicas.
 
     expected: The number of replicas of a complete partition.
@@ -153,7 +153,7 @@ class OtherNodes:
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
+class ClusterSnapshot:
     """The collected state of a cluster.
 
     digests: Ring digests, by ring name and then by node. A missing file has the digest "".
@@ -166,11 +166,11 @@ class Facts:
     for an address on another machine.
     """
 
-    processes: tuple[ProcessFact, ...] = ()
-    daemons: tuple[DaemonFact, ...] = ()
-    disks: tuple[DiskFact, ...] = ()
-    replication: tuple[ReplicationFact, ...] = ()
-    copies: tuple[CopiesFact, ...] = ()
+    processes: tuple[ProcessSnapshot, ...] = ()
+    daemons: tuple[DaemonSnapshot, ...] = ()
+    disks: tuple[DriveSnapshot, ...] = ()
+    replication: tuple[ReplicationSnapshot, ...] = ()
+    copies: tuple[MissingReplicas, ...] = ()
     digests: Mapping[str, Mapping[str, str]] | None = None
     unknown: tuple[tuple[str, str], ...] = ()
     lost: frozenset[tuple[Address, str]] = frozenset()
@@ -178,13 +178,16 @@ class Facts:
     wrong_servers: tuple[tuple[str, str], ...] = ()
 
 
-def verdict(found: Iterable[Reason]) -> Verdict:
+def overall_health(found: Iterable[HealthProblem]) -> ClusterHealth:
     """Returns the highest severity among the problems, or OK if there are none."""
     severities = {reason.severity for reason in found}
-    return next((worst for worst in (Verdict.DATA_AT_RISK, Verdict.DEGRADED) if worst in severities), Verdict.OK)
+    return next(
+        (worst for worst in (ClusterHealth.DATA_AT_RISK, ClusterHealth.DEGRADED) if worst in severities),
+        ClusterHealth.OK,
+    )
 
 
-def reasons(facts: Facts, now_s: float) -> list[Reason]:
+def reasons(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]:
     """Returns all health problems, the most severe first. `now_s` is in seconds since the epoch."""
     found = [
         *_replica_problems(facts.copies),
@@ -196,9 +199,9 @@ def reasons(facts: Facts, now_s: float) -> list[Reason]:
         *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
         *(_backfill_problem(node, f"node {node}", count) for node, count in facts.voteless.items() if count),
         *_ring_problems(facts.digests or {}),
-        *(Reason(Verdict.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
+        *(HealthProblem(ClusterHealth.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
     ]
-    return sorted(found, key=lambda reason: reason.severity is not Verdict.DATA_AT_RISK)
+    return sorted(found, key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
 
 
 def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
@@ -225,15 +228,17 @@ def is_at_risk(left: int, expected: int) -> bool:
     return left < expected and (left <= 1 or left < (expected + 1) // 2)
 
 
-def _replica_problems(copies: Iterable[CopiesFact]) -> Iterator[Reason]:
+def _replica_problems(copies: Iterable[MissingReplicas]) -> Iterator[HealthProblem]:
     for fact in copies:
         for left, count in sorted(fact.short.items()):
-            severity = Verdict.DATA_AT_RISK if is_at_risk(left, fact.expected) else Verdict.DEGRADED
+            severity = ClusterHealth.DATA_AT_RISK if is_at_risk(left, fact.expected) else ClusterHealth.DEGRADED
             available = "no available replica" if not left else f"{left} of {fact.expected} replicas available"
-            yield Reason(severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}")
+            yield HealthProblem(
+                severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}"
+            )
 
 
-def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
+def _process_problems(processes: Iterable[ProcessSnapshot]) -> Iterator[HealthProblem]:
     by_node: dict[str, dict[str, list[str]]] = {}
     for process in processes:
         if process.state != "draining" and process.role != "supervisor":
@@ -250,7 +255,7 @@ def _process_problems(processes: Iterable[ProcessFact]) -> Iterator[Reason]:
                 yield _degraded("process", node, f"{role}{_at(node)} is not ready{part}; see its log in DIR/log")
 
 
-def _drive_problems(disk: DiskFact, now_s: float) -> Iterator[Reason]:
+def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem]:
     where = f"drive {disk.node}/{disk.device}"
     if disk.problem:
         yield _degraded("disk", disk.node, f"{where} is {disk.problem}")
@@ -280,7 +285,7 @@ def _drive_problems(disk: DiskFact, now_s: float) -> Iterator[Reason]:
         )
 
 
-def _backfill_problem(node: str, where: str, partitions: int) -> Reason:
+def _backfill_problem(node: str, where: str, partitions: int) -> HealthProblem:
     count = _count(partitions, "partition")
     text = (
         f"{where} is backfilling {count}; until it finishes, strongly consistent requests to them need all other "
@@ -289,7 +294,7 @@ def _backfill_problem(node: str, where: str, partitions: int) -> Reason:
     return _degraded("votes", node, text)
 
 
-def _empty_drive_problems(disks: Iterable[DiskFact]) -> Iterator[Reason]:
+def _empty_drive_problems(disks: Iterable[DriveSnapshot]) -> Iterator[HealthProblem]:
     """Reports drives that were replaced, emptied or wrongly mounted. Their replicas are missing until replication
     refills them."""
     usable = [disk for disk in disks if not disk.problem]
@@ -301,7 +306,7 @@ def _empty_drive_problems(disks: Iterable[DiskFact]) -> Iterator[Reason]:
             yield _degraded("empty", disk.node, text)
 
 
-def _daemon_problem(daemon: DaemonFact, now_s: float) -> Reason | None:
+def _daemon_problem(daemon: DaemonSnapshot, now_s: float) -> HealthProblem | None:
     where = f"{daemon.name} of {daemon.node}"
     if not daemon.is_current or daemon.started_s is None or daemon.elapsed_s is None:
         return None  # There has been no pass yet, or the process is down, which is reported separately.
@@ -318,16 +323,16 @@ def _daemon_problem(daemon: DaemonFact, now_s: float) -> Reason | None:
     return None
 
 
-def _replication_problem(fact: ReplicationFact, now_s: float) -> Reason | None:
+def _replication_problem(fact: ReplicationSnapshot, now_s: float) -> HealthProblem | None:
     age_s = now_s - fact.last_s
     text = f"{fact.kind} replication of {fact.node} finished its last pass {duration(age_s)} ago"
     if age_s > RECLAIM_AGE_S:
         text += ", which is longer than tombstones are kept; deleted data may reappear"
-        return Reason(Verdict.DATA_AT_RISK, "replication", fact.node, text)
+        return HealthProblem(ClusterHealth.DATA_AT_RISK, "replication", fact.node, text)
     return _degraded("replication", fact.node, text) if age_s > REPLICATION_AGE_MAX_S else None
 
 
-def _ring_problems(digests: Mapping[str, Mapping[str, str]]) -> Iterator[Reason]:
+def _ring_problems(digests: Mapping[str, Mapping[str, str]]) -> Iterator[HealthProblem]:
     for ring, by_node in digests.items():
         usual = Counter(by_node.values()).most_common(1)[0][0] if by_node else ""
         for node, digest in by_node.items():
@@ -348,8 +353,8 @@ def duration(seconds: float) -> str:
     return next((shown(seconds) for limit, shown in steps if seconds < limit), f"{seconds / 86_400:.0f} days")
 
 
-def _degraded(what: str, node: str, text: str) -> Reason:
-    return Reason(Verdict.DEGRADED, what, node, text)
+def _degraded(what: str, node: str, text: str) -> HealthProblem:
+    return HealthProblem(ClusterHealth.DEGRADED, what, node, text)
 
 
 def _count(number: int, noun: str) -> str:

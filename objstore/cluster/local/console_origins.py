@@ -10,11 +10,11 @@ import dataclasses
 import socket
 from collections.abc import Sequence
 
-from objstore.config.inifile import Entry, IniFile
+from objstore.config.inifile import IniEntry, IniFile
 from objstore.config.report import pipeline, section_of
 from objstore.config.settings import names
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
 READ_BY_PAGES = (
     "x-container-object-count",
@@ -38,7 +38,7 @@ _EVERYWHERE = ("", "0.0.0.0", "::")
 _LOOPBACK = ("127.0.0.1", "::1")
 
 
-def of(address: Address, *, has_tls: bool) -> list[str]:
+def origins_of(address: Address, *, has_tls: bool) -> list[str]:
     """Returns the origins of a console that listens on `address`, in the form that browsers send.
 
     A wildcard address yields one origin for each local address and one for the host name.
@@ -48,10 +48,10 @@ def of(address: Address, *, has_tls: bool) -> list[str]:
     if not set(hosts).isdisjoint(_LOOPBACK):
         hosts.append("localhost")
     scheme = "https" if has_tls else "http"
-    return [f"{scheme}://{shown((host, port))}" for host in dict.fromkeys(hosts)]
+    return [f"{scheme}://{format_address((host, port))}" for host in dict.fromkeys(hosts)]
 
 
-def admitted(ini: IniFile, origins: Sequence[str]) -> IniFile:
+def with_origins_allowed(ini: IniFile, origins: Sequence[str]) -> IniFile:
     """Returns a copy of a proxy's configuration that also allows these origins."""
     section = section_of(ini, pipeline(ini)[-1], is_app=True)
     if section is None:
@@ -65,7 +65,7 @@ def _with_names(ini: IniFile, section: str, key: str, added: Sequence[str]) -> I
     own = ini.entries(section).get(key)
     # The value in [DEFAULT] takes precedence, unless the section uses `set`.
     is_default = key in ini.defaults and not (own is not None and own.is_set)
-    found = ini.defaults[key] if is_default else own or Entry(key, "", ini.path, 0)
+    found = ini.defaults[key] if is_default else own or IniEntry(key, "", ini.path, 0)
     known = names.parse(found.value)
     if "*" in known:
         return ini

@@ -22,7 +22,7 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.state import members
 from objstore.cluster.state.members import MembersError
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.config.server import ADMIT_ALL, FOR_PEOPLE, Network
+from objstore.config.server import ADMIT_ALL, CLIENT_FACING_ROLES, Network
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock, SystemClock
@@ -40,7 +40,7 @@ uses."""
 _log = logging.getLogger("objstore.peer_gate")
 
 
-class PeerGate:
+class PeerAllowlist:
     """The allowlist of one server process.
 
     swift_dir: The directory of the rings.
@@ -72,7 +72,7 @@ class PeerGate:
         self._problems: list[str] = []
         self._logged: dict[str, tuple[float, int]] = {}
 
-    def open(self) -> PeerGate:
+    def open(self) -> PeerAllowlist:
         """Reads the rings now instead of at the first connection."""
         self._checked_s = self._clock.monotonic()
         self._find_own()
@@ -183,20 +183,24 @@ class PeerGate:
         )
 
 
-def gate_of(server: ServerFile, later: Callable[[Callable[[], None]], object] = lambda look: look()) -> PeerGate | None:
+def allowlist_of(
+    server: ServerFile, later: Callable[[Callable[[], None]], object] = lambda look: look()
+) -> PeerAllowlist | None:
     """Returns the allowlist that a server's settings require, or None if any client may connect, as to a proxy.
 
     PeerAllowlist describes `later`.
     """
-    if server.role in FOR_PEOPLE or server.settings.admit == ADMIT_ALL:
+    if server.role in CLIENT_FACING_ROLES or server.settings.admit == ADMIT_ALL:
         return None
-    return PeerGate(server.swift_dir, server.settings.admit_hosts, later=later)
+    return PeerAllowlist(server.swift_dir, server.settings.admit_hosts, later=later)
 
 
-def rsync_gate(swift_dir: Path, servers: Iterable[ServerFile]) -> PeerGate:
+def rsync_allowlist(swift_dir: Path, servers: Iterable[ServerFile]) -> PeerAllowlist:
     """Returns the allowlist of a node's rsync daemon, which is the one that its storage servers have with admit =
     rings."""
-    return PeerGate(swift_dir, tuple({network: None for server in servers for network in server.settings.admit_hosts}))
+    return PeerAllowlist(
+        swift_dir, tuple({network: None for server in servers for network in server.settings.admit_hosts})
+    )
 
 
 def ring_hosts(ring: Ring) -> set[str]:

@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from objstore.cluster.local.servers import ServerFile
 from objstore.replication.rsync_module import CLUSTER_OPTION, REFUSAL
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
 FILE_NAME = "rsyncd.conf"
 CHECK_NAME = "rsyncd-check.sh"
@@ -85,7 +85,7 @@ filter = {filter}
 
 
 @dataclass(frozen=True, slots=True)
-class Listening:
+class RsyncAddress:
     """The address on which the rsync daemon of a directory listens."""
 
     ip: str
@@ -93,7 +93,7 @@ class Listening:
 
 
 @dataclass(frozen=True, slots=True)
-class Module:
+class RsyncModule:
     """One module of the rsync daemon.
 
     name: The module's name in URLs.
@@ -109,14 +109,14 @@ class Module:
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class TransferCheck:
     """The path of a file that contains CHECK_SCRIPT, and this cluster's ID."""
 
     script: str
     cluster: str
 
 
-def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> Listening | None:
+def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> RsyncAddress | None:
     """Returns the rsync daemon's address, from the rsync_module setting of a replicator.
 
     Returns None if no replicator names a loopback port, as in directories of older releases. With `is_of_several`, the
@@ -129,30 +129,32 @@ def listening(servers: Iterable[ServerFile], *, is_of_several: bool = False) -> 
             if matched is None or int(matched["port"]) > 65535:
                 continue
             if matched["ip"].startswith("127."):
-                return Listening(matched["ip"], int(matched["port"]))
+                return RsyncAddress(matched["ip"], int(matched["port"]))
             if is_of_several:
-                return Listening(server.address[0], int(matched["port"]))
+                return RsyncAddress(server.address[0], int(matched["port"]))
     return None
 
 
-def modules(servers: Iterable[ServerFile]) -> list[Module]:
+def modules(servers: Iterable[ServerFile]) -> list[RsyncModule]:
     """Returns one module for each storage server. Modules are named by port, because the nodes of a directory share an
     address."""
     found = []
     for server in servers:
         kind = server.role.removesuffix("-server")
         if kind in _FILTERS:
-            found.append(Module(f"{kind}_{server.address[1]}", kind, os.path.abspath(server.devices), server.address))
+            found.append(
+                RsyncModule(f"{kind}_{server.address[1]}", kind, os.path.abspath(server.devices), server.address)
+            )
     return found
 
 
 def text(
-    where: Listening,
-    served: Sequence[Module],
+    where: RsyncAddress,
+    served: Sequence[RsyncModule],
     lock_file: str,
     owner: tuple[int, int] | None,
     others: Iterable[str] = (),
-    check: Check | None = None,
+    check: TransferCheck | None = None,
 ) -> str:
     """Returns the text of rsyncd.conf.
 
@@ -189,21 +191,21 @@ def sample() -> str:
         hosts="10.0.0.0/8",
         connections=_MAX_CONNECTIONS * len(_FILTERS),
     )
-    served = [Module(kind, kind, "/srv/node") for kind in _FILTERS]
+    served = [RsyncModule(kind, kind, "/srv/node") for kind in _FILTERS]
     owner = "uid = swift\ngid = swift\n"
     return head + owner + "".join(_module(module, "/run/lock/rsync-objstore") for module in served)
 
 
-def _check_line(module: Module, check: Check | None) -> str:
+def _check_line(module: RsyncModule, check: TransferCheck | None) -> str:
     if check is None or module.address is None:
         return ""
     ip, port = module.address
     # This is a shell pattern, in which the brackets of an IPv6 address need escaping.
-    pattern = f"*:{port}" if ip in ("0.0.0.0", "::") else shown(module.address).replace("[", "[[]")
+    pattern = f"*:{port}" if ip in ("0.0.0.0", "::") else format_address(module.address).replace("[", "[[]")
     return f"pre-xfer exec = {shlex.join(['/bin/sh', check.script, check.cluster, module.kind, pattern])}\n"
 
 
-def _module(module: Module, lock_file: str) -> str:
+def _module(module: RsyncModule, lock_file: str) -> str:
     # Each module has its own lock file, because rsync counts connections per lock file.
     lock = f"{lock_file}.{module.name}"
     return _MODULE.format(name=module.name, path=module.path, lock=lock, filter=_FILTERS[module.kind])

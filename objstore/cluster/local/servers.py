@@ -16,10 +16,10 @@ from pathlib import Path
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local import console_origins, removed_nodes
 from objstore.config.errors import ConfigError, ConfigProblem, located
-from objstore.config.inifile import DEFAULT, Entry, IniFile, read_ini
+from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
 from objstore.config.report import check
 from objstore.config.server import ROLE_PORTS, ServerSettings
-from objstore.config.settings import Problem
+from objstore.config.settings import SettingProblem
 
 PROXY_NODE = "-"
 RECON_KEY = "recon_cache_path"
@@ -90,13 +90,13 @@ def read_servers(directory: ClusterDirectory) -> list[ServerFile]:
     return _with_console(servers)
 
 
-def glance(directory: ClusterDirectory, *, with_removed: bool = False) -> list[ServerFile]:
+def scan_servers(directory: ClusterDirectory, *, with_removed: bool = False) -> list[ServerFile]:
     """Returns the same servers as read_servers(), but checks only [DEFAULT] in each file. Raises ConfigError."""
     servers: list[ServerFile] = []
     problems: list[ConfigProblem] = []
     for path, role, node in _files(directory, with_removed):
         try:
-            servers.append(glance_at(path, role, node))
+            servers.append(scan_server(path, role, node))
         except ConfigError as error:
             problems += error.problems
     if problems:
@@ -104,7 +104,7 @@ def glance(directory: ClusterDirectory, *, with_removed: bool = False) -> list[S
     return servers
 
 
-def glance_at(path: Path, role: str, node: str) -> ServerFile:
+def scan_server(path: Path, role: str, node: str) -> ServerFile:
     """Reads one file as scan_servers() does. Raises ConfigError."""
     ini = read_ini(path)
     settings, invalid = _own_settings(ini)
@@ -146,12 +146,12 @@ def is_in_rings(directory: ClusterDirectory, node: str) -> bool:
         return True
     for kind in STORAGE_KINDS:
         with suppress(ConfigError):
-            if glance_at(directory.server_conf(node, kind), f"{kind}-server", node).address in in_rings:
+            if scan_server(directory.server_conf(node, kind), f"{kind}-server", node).address in in_rings:
                 return True
     return False
 
 
-def _own_settings(ini: IniFile) -> tuple[ServerSettings, list[Problem]]:
+def _own_settings(ini: IniFile) -> tuple[ServerSettings, list[SettingProblem]]:
     return ServerSettings.from_pairs(
         {key: value for key, value in ini.pairs(DEFAULT).items() if key in ServerSettings.keys()}
     )
@@ -162,7 +162,7 @@ def _with_cache(server: ServerFile, cache: Path) -> ServerFile:
     names none."""
     if RECON_KEY in server.ini.defaults:
         return server
-    defaults = {**server.ini.defaults, RECON_KEY: Entry(RECON_KEY, str(cache), server.ini.path, 0)}
+    defaults = {**server.ini.defaults, RECON_KEY: IniEntry(RECON_KEY, str(cache), server.ini.path, 0)}
     return dataclasses.replace(server, ini=dataclasses.replace(server.ini, defaults=defaults))
 
 
@@ -181,9 +181,9 @@ def _with_console(servers: list[ServerFile]) -> list[ServerFile]:
     console = next((server for server in servers if server.role == "console"), None)
     if console is None:
         return servers
-    origins = console_origins.of(console.address, has_tls=bool(console.settings.cert_file))
+    origins = console_origins.origins_of(console.address, has_tls=bool(console.settings.cert_file))
     return [
-        dataclasses.replace(server, ini=console_origins.admitted(server.ini, origins))
+        dataclasses.replace(server, ini=console_origins.with_origins_allowed(server.ini, origins))
         if server.role == "proxy-server"
         else server
         for server in servers

@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Protocol
 
 from objstore.cluster.rebalance.changes import Change, Continue, RemoveNode
-from objstore.cluster.rebalance.device_changes import ChangeRefused, is_concerned, unknown
-from objstore.cluster.rebalance.placement import Placed, place
-from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.rebalance.device_changes import ChangeRefused, is_affected, unknown_target_message
+from objstore.cluster.rebalance.placement import RingPlacement, place
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.rebalance.ring_store import RingStore
-from objstore.cluster.state.ring_manifest import Manifest, RingSet
+from objstore.cluster.state.ring_manifest import RingManifest, RingSet
 from objstore.core.errors import DomainError
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Move
@@ -63,9 +63,9 @@ class Planner(Protocol):
 
     def version(self) -> int: ...
 
-    def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan: ...
+    def plan(self, change: Change, usage: DriveUsage | None = None) -> ChangePlan: ...
 
-    def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet: ...
+    def apply(self, change: Change, expected_version: int, usage: DriveUsage | None = None) -> RingSet: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ class _Snapshot:
     moves: The moving replicas of each ring that has a builder.
     """
 
-    manifest: Manifest
+    manifest: RingManifest
     foreign: list[str]
     builders: Mapping[str, RingBuilder]
     moves: Mapping[str, Mapping[int, Move]]
@@ -95,7 +95,7 @@ class _Decision:
     arrived: Collection[str]
 
 
-class Holder:
+class RingCoordinator:
     """The coordinator of the builders and rings in `etc`. A file lock serializes access across processes.
 
     In addition to the documented errors, every method can raise LockTimeout, OSError, or DomainError for a file that
@@ -108,7 +108,7 @@ class Holder:
         self._store = RingStore(etc, self._fs)
         # The file signatures from the last time that the files matched the manifest. Polling costs one stat per file.
         self._seen: tuple[object, ...] | None = None
-        self._manifest = Manifest()
+        self._manifest = RingManifest()
 
     def repair(self) -> None:
         """Completes a change that a crash interrupted. Changes nothing if there is none."""
@@ -134,11 +134,11 @@ class Holder:
         with self._opened() as manifest:
             return self._foreign(manifest)
 
-    def plan(self, change: Change, usage: Usage | None = None) -> ChangePlan:
+    def plan(self, change: Change, usage: DriveUsage | None = None) -> ChangePlan:
         """Computes the effect of a change without applying it. Refusals are returned in the plan."""
-        return self._decide(change, self._snapshot(), usage or Usage()).plan
+        return self._decide(change, self._snapshot(), usage or DriveUsage()).plan
 
-    def apply(self, change: Change, expected_version: int, usage: Usage | None = None) -> RingSet:
+    def apply(self, change: Change, expected_version: int, usage: DriveUsage | None = None) -> RingSet:
         """Applies the first step of a change to all rings atomically, and returns the rings.
 
         `usage` should be the value that was used for the plan. Raises VersionConflict if the rings are not at
@@ -146,7 +146,7 @@ class Holder:
         """
         snapshot = self._snapshot()
         _check_version(snapshot.manifest, expected_version)
-        decision = self._decide(change, snapshot, usage or Usage())
+        decision = self._decide(change, snapshot, usage or DriveUsage())
         if decision.plan.refusals:
             raise ChangeRefused(*decision.plan.refusals)
         with self._opened() as manifest:
@@ -155,7 +155,7 @@ class Holder:
                 return self._store.ring_set(manifest)
             return self._install(decision, manifest)
 
-    def following(self) -> Manifest:
+    def following(self) -> RingManifest:
         """Returns the manifest, which records whether the last change has further steps."""
         with self._opened() as manifest:
             return manifest
@@ -194,7 +194,7 @@ class Holder:
             self._done(self._store.install({}, manifest, has_more=manifest.has_more, arrived=self._store.ring_names()))
         return True
 
-    def foresee(self, expected_version: int) -> None:
+    def check_next_step(self, expected_version: int) -> None:
         """Raises the error that go_on() would raise, without changing anything."""
         self._next_step(expected_version)
 
@@ -231,7 +231,7 @@ class Holder:
             yield
 
     @contextmanager
-    def _opened(self) -> Iterator[Manifest]:
+    def _opened(self) -> Iterator[RingManifest]:
         """Takes the lock, recovers from a crash, adopts manual changes, and yields the manifest."""
         with self._locked():
             self._store.recover()
@@ -240,19 +240,19 @@ class Holder:
                 self._seen = self._store.signatures()
             yield self._manifest
 
-    def _write_manifest(self, manifest: Manifest) -> None:
+    def _write_manifest(self, manifest: RingManifest) -> None:
         self._store.mark(manifest)
         self._manifest, self._seen = manifest, self._store.signatures()
 
-    def _install(self, decision: _Decision, manifest: Manifest) -> RingSet:
+    def _install(self, decision: _Decision, manifest: RingManifest) -> RingSet:
         has_more = decision.plan.step_count > 1
         return self._done(self._store.install(decision.builders, manifest, has_more=has_more, arrived=decision.arrived))
 
-    def _done(self, manifest: Manifest) -> RingSet:
+    def _done(self, manifest: RingManifest) -> RingSet:
         self._manifest, self._seen = manifest, self._store.signatures()
         return self._store.ring_set(manifest)
 
-    def _foreign(self, manifest: Manifest) -> list[str]:
+    def _foreign(self, manifest: RingManifest) -> list[str]:
         return [
             f"{self._store.ring_path(name)} was not made from a builder here; put its builder beside it, or adopt the "
             f"ring as it is with: objstore ring rebuild {self._store.etc.parent}"
@@ -268,16 +268,18 @@ class Holder:
             builders = {name: self._store.builder(name) for name in names}
             return _Snapshot(manifest, foreign, builders, {name: self._store.moves(name) for name in names})
 
-    def _decide(self, change: Change, snapshot: _Snapshot, usage: Usage, *, has_arrived: bool = False) -> _Decision:
+    def _decide(
+        self, change: Change, snapshot: _Snapshot, usage: DriveUsage, *, has_arrived: bool = False
+    ) -> _Decision:
         """Plans a change. `has_arrived` means that every node has reported that the earlier moves are complete."""
         refusals, builders = list(snapshot.foreign), snapshot.builders
-        affected = [name for name, builder in builders.items() if is_concerned(name, builder, change)]
+        affected = [name for name, builder in builders.items() if is_affected(name, builder, change)]
         if not affected and not refusals:
             if builders and isinstance(change, RemoveNode):
                 note = f"{change.node.name} has no drives in the rings, so the rings do not change"
                 return _Decision(ChangePlan(snapshot.manifest.version, (), notes=(note,)), {}, ())
-            refusals = [unknown(change, builders)]
-        placed: dict[str, Placed] = {}
+            refusals = [unknown_target_message(change, builders)]
+        placed: dict[str, RingPlacement] = {}
         arrived, now_s = [], self._now_s()
         for name in affected:
             builder, moves = builders[name], snapshot.moves[name]
@@ -313,7 +315,7 @@ class Holder:
         for builder in snapshot.builders.values():
             if builder.waiting_count(self._now_s()):
                 builder.pretend_min_part_hours_passed()
-        decision = self._decide(Continue(), snapshot, Usage(), has_arrived=True)
+        decision = self._decide(Continue(), snapshot, DriveUsage(), has_arrived=True)
         if decision.plan.refusals:
             raise ChangeRefused(*decision.plan.refusals)
         return decision
@@ -322,7 +324,7 @@ class Holder:
         return self._clock.now().ticks // _TICKS_PER_S
 
 
-def _check_version(manifest: Manifest, expected: int) -> None:
+def _check_version(manifest: RingManifest, expected: int) -> None:
     if manifest.version != expected:
         raise VersionConflict(expected, manifest.version)
 

@@ -37,12 +37,12 @@ def kind_of(ring: str) -> str:
     return ring.partition("-")[0]
 
 
-def is_concerned(ring: str, builder: RingBuilder, change: Change) -> bool:
+def is_affected(ring: str, builder: RingBuilder, change: Change) -> bool:
     """Returns whether a change affects this ring. A drive need not be in every ring."""
-    return isinstance(change, AddDrives | Continue) or bool(concerned(ring, builder, change))
+    return isinstance(change, AddDrives | Continue) or bool(affected_devices(ring, builder, change))
 
 
-def unknown(change: Change, builders: Mapping[str, RingBuilder]) -> str:
+def unknown_target_message(change: Change, builders: Mapping[str, RingBuilder]) -> str:
     """Returns the refusal for a change that affects no ring. `builders` is keyed by ring name."""
     if isinstance(change, AddDrives | Continue):
         return "there are no ring builders here, because this node is not the ring coordinator"
@@ -54,7 +54,7 @@ def unknown(change: Change, builders: Mapping[str, RingBuilder]) -> str:
     return f"{node.name}/{change.drive} is not in the rings; {node.name} has {', '.join(sorted(names))}"
 
 
-def concerned(ring: str, builder: RingBuilder, change: Change) -> list[Device]:
+def affected_devices(ring: str, builder: RingBuilder, change: Change) -> list[Device]:
     """Returns the existing devices of this ring that a change affects."""
     match change:
         case DrainDrive(node, drive) | RemoveDrive(node, drive) | ReplaceDrive(node, drive):
@@ -75,13 +75,13 @@ def devices_of(ring: str, builder: RingBuilder, node: NodeAddress) -> list[Devic
     ]
 
 
-def make(builder: RingBuilder, ring: str, change: Change, now_s: int) -> list[str]:
+def apply_to_builder(builder: RingBuilder, ring: str, change: Change, now_s: int) -> list[str]:
     """Applies a change to a builder's devices without moving any partition, and returns notes for the operator.
 
     Raises ChangeRefused or BuilderError, after which the builder must be discarded.
     """
     drives, hosts = _domains(builder)
-    found = concerned(ring, builder, change)
+    found = affected_devices(ring, builder, change)
     match change:
         case AddDrives():
             return _add(builder, ring, change)

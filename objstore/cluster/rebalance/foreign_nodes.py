@@ -19,16 +19,16 @@ from pathlib import Path
 
 from objstore.cluster.fan_out import AT_ONCE, AtOnce
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.cluster.trust.channel import Answer, ChannelError, answer_on
+from objstore.cluster.trust.channel import AgentResponse, ChannelError, read_response
 from objstore.http.protocol.head import HeadError, head_bytes
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
-ASK_S = 3.0
-ALL_S = 15.0
+REQUEST_TIMEOUT_S = 3.0
+TOTAL_TIMEOUT_S = 15.0
 """Timeout for querying all servers. If there are more than AT_ONCE, some are queried in sequence."""
-AGAIN_S = 60.0
+RECHECK_INTERVAL_S = 60.0
 _RESPONSE_BYTES_MAX = 1 << 18
 Digests = Mapping[str, str]
 """The hexadecimal MD5 of each ring file, by base name."""
@@ -60,7 +60,7 @@ class ForeignNodes:
     def behind(self, known: AbstractSet[Address], version: int) -> list[Address]:
         """Returns the foreign servers that report different rings. The result is cached for RECHECK_INTERVAL_S."""
         checked_version, checked_s, found = self._behind
-        if checked_version != version or self._monotonic() - checked_s >= AGAIN_S:
+        if checked_version != version or self._monotonic() - checked_s >= RECHECK_INTERVAL_S:
             found = self._query_all(self._rings_of(known, version))
             self._behind = version, self._monotonic(), found
         return found
@@ -86,7 +86,7 @@ class ForeignNodes:
                 reported[address] = self._ask(address)
 
         groups = [addresses[start::AT_ONCE] for start in range(min(AT_ONCE, len(addresses)))]
-        self._at_once({shown(group[0]): partial(visit, group) for group in groups}, ALL_S)
+        self._at_once({format_address(group[0]): partial(visit, group) for group in groups}, TOTAL_TIMEOUT_S)
         return [address for address in addresses if _has_other_rings(reported.get(address), expected[address])]
 
 
@@ -94,21 +94,21 @@ def _has_other_rings(reported: Digests | None, expected: Digests) -> bool:
     return reported is not None and any(reported.get(name) != digest for name, digest in expected.items())
 
 
-def ring_digests(address: Address, timeout_s: float = ASK_S) -> Digests | None:
+def ring_digests(address: Address, timeout_s: float = REQUEST_TIMEOUT_S) -> Digests | None:
     """Returns a storage server's ring digests, or None if it does not report them. Blocks for `timeout_s` at most."""
-    response = ask_server(address, "GET /recon/ringmd5", timeout_s)
+    response = query_server(address, "GET /recon/ringmd5", timeout_s)
     return None if response is None else parsed(response.body)
 
 
-def ask_server(address: Address, request: str, timeout_s: float) -> Answer | None:
+def query_server(address: Address, request: str, timeout_s: float) -> AgentResponse | None:
     """Sends `request`, a method and a path, and returns the response if it is a 200, or else None. Blocks for
     `timeout_s` at most."""
     deadline = time.monotonic() + timeout_s
-    headers = [("Host", shown(address)), ("Connection", "close"), ("Content-Length", "0")]
+    headers = [("Host", format_address(address)), ("Connection", "close"), ("Content-Length", "0")]
     try:
         with socket.create_connection(address, timeout_s) as sock:
             sock.sendall(head_bytes(f"{request} HTTP/1.1", headers))
-            response = answer_on(sock, shown(address), deadline, _RESPONSE_BYTES_MAX)
+            response = read_response(sock, format_address(address), deadline, _RESPONSE_BYTES_MAX)
     except (OSError, ChannelError, HeadError):
         return None
     return response if response.status == HTTPStatus.OK else None

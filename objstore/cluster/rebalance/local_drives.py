@@ -15,21 +15,21 @@ from pathlib import Path
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.drive_state import disk_fact
+from objstore.cluster.health.drive_state import inspect_drive
 from objstore.cluster.local.identity import places_of
-from objstore.cluster.local.servers import PROXY_NODE, ServerFile, glance
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_servers
 from objstore.cluster.rebalance.messages import usage_of, usage_to_json
-from objstore.cluster.rebalance.plan import Usage
-from objstore.cluster.rebalance.usage import measured
+from objstore.cluster.rebalance.plan import DriveUsage
+from objstore.cluster.rebalance.usage import measure_usage
 from objstore.cluster.setup import drive_weights
-from objstore.cluster.setup.drives import DriveError, Drives, check_data, check_unused
+from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.cluster.strict_json import Fields
 from objstore.config.cluster import load_cluster
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.sync_state import mark_stale
 from objstore.ring.formats.ring_file import load
-from objstore.ring.identity.drive_label import Label, remove_labels
+from objstore.ring.identity.drive_label import DriveLabel, remove_labels
 from objstore.ring.identity.places import Places
 from objstore.ring.model import Ring
 from objstore.runtime.disk.devices import is_safe_name
@@ -37,7 +37,7 @@ from objstore.runtime.disk.fs import Fs
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class DriveInspection:
     """The result of inspecting drives.
 
     left: The number of partitions and async pendings on the drives, or None if a drive could not be inspected.
@@ -46,19 +46,19 @@ class Look:
 
     left: int | None
     weight: int | None = None
-    usage: Usage = field(default_factory=Usage)
+    usage: DriveUsage = field(default_factory=DriveUsage)
 
     def to_json(self) -> dict[str, Any]:
         """Returns the result as JSON values."""
         return {"left": self.left, "weight": self.weight, "usage": usage_to_json(self.usage)}
 
 
-def look_of(fields: Fields) -> Look:
+def inspection_of(fields: Fields) -> DriveInspection:
     """Parses the output of to_json() from another node. Raises BadFields."""
     left = None if fields.plain().get("left") is None else fields.number("left")
     is_weighed = fields.plain().get("weight") is not None
     weight = fields.number("weight", 1, drive_weights.WEIGHT_MAX) if is_weighed else None
-    return Look(left, weight, usage_of(fields.object("usage")))
+    return DriveInspection(left, weight, usage_of(fields.object("usage")))
 
 
 @dataclass(frozen=True)
@@ -68,22 +68,24 @@ class LocalDrives:
     directory: ClusterDirectory
     node: str
 
-    def look(self, held: Sequence[str] = (), new: str = "") -> Look:
+    def look(self, held: Sequence[str] = (), new: str = "") -> DriveInspection:
         """Inspects the node's drives. Blocks for as long as the drives do. Raises DriveError.
 
         held: The drives whose partitions are counted.
         new: The name of a drive to be added, or "".
         """
-        servers = [server for server in glance(self.directory) if server.node != PROXY_NODE]
+        servers = [server for server in scan_servers(self.directory) if server.node != PROXY_NODE]
         path = self.path(new) if new else None
-        usage = measured(servers, self._rings(), [] if path is None else [path])
-        return Look(self.left_on(held), None if path is None else drive_weights.of_own_file_system(path), usage)
+        usage = measure_usage(servers, self._rings(), [] if path is None else [path])
+        return DriveInspection(
+            self.left_on(held), None if path is None else drive_weights.of_own_file_system(path), usage
+        )
 
     def left_on(self, drives: Sequence[str]) -> int | None:
         """Returns the number of partitions and async pendings on the drives, or None if a drive cannot be inspected."""
         server, total = self._server(), 0
         for drive in drives:
-            fact = disk_fact(self.node, self.path(drive), server.settings.mount_check)
+            fact = inspect_drive(self.node, self.path(drive), server.settings.mount_check)
             if fact.problem:
                 return None
             total += fact.partitions + fact.pending
@@ -105,7 +107,9 @@ class LocalDrives:
             check_directory(path, Fs())
         except InitError as error:
             raise DriveError(str(error)) from None
-        check_data(Drives(path.parent, (drive,), server.settings.mount_check), load_cluster(server.swift_dir).secrets)
+        check_data(
+            NodeDrives(path.parent, (drive,), server.settings.mount_check), load_cluster(server.swift_dir).secrets
+        )
         places = [places_of(each).current for each in self._servers()]
         # A drive that is in the rings at this very place keeps its labels; the plan refuses to add it again.
         is_new = not any(drive in each.own_names for each in places)
@@ -118,7 +122,7 @@ class LocalDrives:
             )
         if is_new:
             remove_labels(Fs(), path)
-        withhold(Fs(), path)
+        mark_stale(Fs(), path)
 
     def path(self, drive: str) -> Path:
         """Returns the path of a drive. The name may come from another node, so an unsafe one raises DriveError."""
@@ -134,14 +138,14 @@ class LocalDrives:
         return server
 
     def _servers(self) -> list[ServerFile]:
-        return [each for each in glance(self.directory, with_removed=True) if each.node == self.node]
+        return [each for each in scan_servers(self.directory, with_removed=True) if each.node == self.node]
 
     def _rings(self) -> Mapping[str, Ring]:
         paths = sorted(self.directory.etc.glob(f"*{RING_SUFFIX}"))
         return {path.name.removesuffix(RING_SUFFIX): load(path) for path in paths}
 
 
-def _is_in_use(places: Sequence[Places], may_have_data: bool, label: Label) -> bool:
+def _is_in_use(places: Sequence[Places], may_have_data: bool, label: DriveLabel) -> bool:
     """Returns whether a label names a drive in the rings. With --keep-data, a drive may take another name on its own
     node, as in `drive replace OLD NEW`."""
     address = label.addresses[0]

@@ -13,15 +13,15 @@ from functools import partial
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.fan_out import AtOnce
-from objstore.cluster.health.backfill import VotelessHere
-from objstore.cluster.health.convergence import Settlement
-from objstore.cluster.local.servers import glance
+from objstore.cluster.health.backfill import NodeDriveMonitor
+from objstore.cluster.health.convergence import Convergence
+from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.rebalance.changes import NodeAddress
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.node_addresses import of_servers
-from objstore.cluster.rebalance.steps import Steps
-from objstore.cluster.state.node_state import ClusterFacts, NodeFact
+from objstore.cluster.rebalance.steps import StepScheduler
+from objstore.cluster.state.node_state import ClusterView, ObservedNode
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.state.ring_manifest import read_manifest
 from objstore.config.errors import ConfigError
@@ -33,7 +33,7 @@ from objstore.runtime.net.listen import Address
 _PROBE_TIMEOUT_S = 2.0
 
 
-class LocalSteps:
+class LocalStepScheduler:
     """The step scheduler of one directory. Every method can raise OSError, LockTimeout, ConfigError or DomainError."""
 
     def __init__(
@@ -43,8 +43,10 @@ class LocalSteps:
         self._at_once = at_once
         self._fs = fs or Fs()
         self._clock = clock or SystemClock()
-        self._coordinator = Holder(directory.etc, self._fs, self._clock)
-        self._steps = Steps(self._coordinator, self._clock, ForeignNodes(directory.etc, at_once, self._clock.monotonic))
+        self._coordinator = RingCoordinator(directory.etc, self._fs, self._clock)
+        self._steps = StepScheduler(
+            self._coordinator, self._clock, ForeignNodes(directory.etc, at_once, self._clock.monotonic)
+        )
 
     def go_on(self) -> bool:
         """Applies the next step if it is due, and returns whether the rings changed."""
@@ -57,9 +59,9 @@ class LocalSteps:
         facts, known = self._view()
         return self._steps.foreseen(self._with_outages(facts), known)
 
-    def _with_outages(self, facts: ClusterFacts) -> ClusterFacts:
+    def _with_outages(self, facts: ClusterView) -> ClusterView:
         """Adds what agents would report: nodes that do not respond, and drives that are missing."""
-        addresses = of_servers(glance(self._directory))
+        addresses = of_servers(scan_servers(self._directory))
         found = self._at_once({name: partial(self._outage, node) for name, node in addresses.items()}, _PROBE_TIMEOUT_S)
         # If no node is up, the cluster is stopped, which the caller reports.
         is_running = any(is_up for is_up, _ in found.values())
@@ -72,7 +74,7 @@ class LocalSteps:
     def _outage(self, node: NodeAddress) -> tuple[bool, tuple[str, ...]]:
         """Returns whether the node's object server accepts connections, and the node's unavailable drives."""
         try:
-            drives = VotelessHere(self._directory, self._clock).unavailable(node.name)
+            drives = NodeDriveMonitor(self._directory, self._clock).unavailable(node.name)
         except (DomainError, ConfigError, OSError):
             drives = ()
         try:
@@ -86,16 +88,16 @@ class LocalSteps:
         manifest = read_manifest(self._directory.etc, self._fs)
         return manifest is not None and (manifest.has_more or manifest.is_moving)
 
-    def _view(self) -> tuple[ClusterFacts, frozenset[Address]]:
+    def _view(self) -> tuple[ClusterView, frozenset[Address]]:
         """Returns the state of the local nodes and the addresses of their servers."""
         version = self._coordinator.version()
-        servers = of_servers(glance(self._directory)).values()
+        servers = of_servers(scan_servers(self._directory)).values()
         nodes = tuple(
-            NodeFact(node.name, node.ip, 0.0, RingState(version, {}), "", self._converged_version(node.name))
+            ObservedNode(node.name, node.ip, 0.0, RingState(version, {}), "", self._converged_version(node.name))
             for node in servers
         )
         known = frozenset((node.ip, node.port(kind)) for node in servers for kind in STORAGE_KINDS)
-        return ClusterFacts("", version, {}, nodes), known
+        return ClusterView("", version, {}, nodes), known
 
     def _converged_version(self, node: str) -> int:
-        return Settlement(self._directory, node, self._fs, self._clock).version()
+        return Convergence(self._directory, node, self._fs, self._clock).version()

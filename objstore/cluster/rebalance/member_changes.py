@@ -8,9 +8,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from objstore.cluster.rebalance.changes import Change, NodeAddress, RemoveNode
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.node_addresses import devices_of
-from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.state.members import Members
 from objstore.cluster.state.membership import Membership
 from objstore.cluster.state.ring_manifest import RING_SUFFIX, RingSet
@@ -21,25 +21,25 @@ class MemberChanges:
     """Changes on the coordinator's agent. The methods raise NotCoordinator, MembersError and the errors of
     RingCoordinator."""
 
-    def __init__(self, etc: Path, membership: Membership, holder: Holder) -> None:
+    def __init__(self, etc: Path, membership: Membership, holder: RingCoordinator) -> None:
         self._etc = etc
         self._membership = membership
         self._coordinator = holder
 
-    def plan(self, change: Change, usage: Usage) -> ChangePlan:
-        if _leaving(change, self._membership.require_holder()) is not None and self._is_without_drives(change):
+    def plan(self, change: Change, usage: DriveUsage) -> ChangePlan:
+        if _leaving(change, self._membership.require_coordinator()) is not None and self._is_without_drives(change):
             note = "the node has no drives in the rings, and will be removed from the members"
             return ChangePlan(self._coordinator.version(), (), notes=(note,))
         return self._coordinator.plan(change, usage)
 
-    def apply(self, change: Change, expected_version: int, usage: Usage) -> RingSet:
-        removed_id = _leaving(change, self._membership.require_holder())
+    def apply(self, change: Change, expected_version: int, usage: DriveUsage) -> RingSet:
+        removed_id = _leaving(change, self._membership.require_coordinator())
         if removed_id is not None and self._is_without_drives(change):
             rings = self._coordinator.rings()
         else:
             rings = self._coordinator.apply(change, expected_version, usage)
         if removed_id is not None:
-            self._membership.change(lambda now: now.left_by(removed_id))
+            self._membership.change(lambda now: now.without_node(removed_id))
         return rings
 
     def _is_without_drives(self, change: Change) -> bool:
@@ -55,5 +55,5 @@ def _leaving(change: Change, members: Members) -> str | None:
     if not isinstance(change, RemoveNode):
         return None
     node = members.named(change.node.name)
-    members.left_by(node.id)
+    members.without_node(node.id)
     return node.id

@@ -12,7 +12,7 @@ from typing import Any
 from objstore.cluster.rebalance.changes import Change, InvalidChange, from_json, to_json
 from objstore.cluster.rebalance.coordinator import ForeignRing, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.plan import ChangePlan, InvalidPlan, Usage, plan_from_json
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage, InvalidPlan, plan_from_json
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
 
@@ -20,19 +20,19 @@ _ENTRIES_MAX = 100_000
 _REASONS_MAX = 1000
 
 
-class HolderRefused(DomainError):
+class CoordinatorRefused(DomainError):
     """The coordinator refused a request. The message is meant for the user."""
 
 
-def asked(change: Change, usage: Usage | None, expected_version: int | None = None) -> bytes:
+def encode_request(change: Change, usage: DriveUsage | None, expected_version: int | None = None) -> bytes:
     """Returns the body that requests a plan or, with `expected_version`, its application."""
-    message: dict[str, Any] = {"change": to_json(change), "usage": usage_to_json(usage or Usage())}
+    message: dict[str, Any] = {"change": to_json(change), "usage": usage_to_json(usage or DriveUsage())}
     if expected_version is not None:
         message["version"] = expected_version
     return json.dumps(message).encode()
 
 
-def usage_to_json(usage: Usage) -> dict[str, Any]:
+def usage_to_json(usage: DriveUsage) -> dict[str, Any]:
     """Returns the usage as JSON values."""
     return {
         "partition_bytes": dict(usage.partition_bytes),
@@ -40,17 +40,17 @@ def usage_to_json(usage: Usage) -> dict[str, Any]:
     }
 
 
-def usage_of(fields: Fields) -> Usage:
+def usage_of(fields: Fields) -> DriveUsage:
     """Raises BadFields."""
     sizes = fields.object("partition_bytes")
     partition_bytes = {name: sizes.number(name) for name in sizes.names(_ENTRIES_MAX)}
     room = fields.plain().get("room")
     if not isinstance(room, list) or len(room) > _ENTRIES_MAX:
         raise BadFields(f"usage: room: expected a list of at most {_ENTRIES_MAX} entries")
-    return Usage(partition_bytes, dict(map(_room, room)))
+    return DriveUsage(partition_bytes, dict(map(_room, room)))
 
 
-def change_of(fields: Fields) -> tuple[Change, Usage]:
+def change_of(fields: Fields) -> tuple[Change, DriveUsage]:
     """Raises BadFields."""
     try:
         return from_json(fields.plain().get("change")), usage_of(fields.object("usage"))
@@ -66,7 +66,7 @@ def plan_of(body: bytes) -> ChangePlan:
         raise BadFields(str(error)) from None
 
 
-def refusal(error: DomainError | ChangeRefused) -> bytes:
+def encode_refusal(error: DomainError | ChangeRefused) -> bytes:
     """Encodes an error of the coordinator as a response body.
 
     The class names ChangeRefused and ForeignRing are part of the wire format, which older releases parse.
@@ -79,7 +79,7 @@ def refusal(error: DomainError | ChangeRefused) -> bytes:
     return json.dumps(message).encode()
 
 
-def refused(body: bytes) -> Exception:
+def decode_refusal(body: bytes) -> Exception:
     """Decodes the output of encode_refusal() into a VersionConflict, ChangeRefused, ForeignRing or
     CoordinatorRefused."""
     try:
@@ -90,9 +90,9 @@ def refused(body: bytes) -> Exception:
         if isinstance(reasons, list) and len(reasons) <= _REASONS_MAX:
             texts = [reason for reason in reasons if isinstance(reason, str) and reason.isprintable()]
             return ForeignRing(texts) if fields.text("kind") == ForeignRing.__name__ else ChangeRefused(*texts)
-        return HolderRefused(fields.text("error", 4096))
+        return CoordinatorRefused(fields.text("error", 4096))
     except BadFields:
-        return HolderRefused("the ring coordinator refused the request, and its response could not be parsed")
+        return CoordinatorRefused("the ring coordinator refused the request, and its response could not be parsed")
 
 
 def _room(entry: object) -> tuple[tuple[str, int, str], int]:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.ring.model import Device, Ring
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 
 def of_servers(servers: Iterable[ServerFile]) -> dict[str, NodeAddress]:
@@ -39,4 +39,4 @@ def name_of(address: tuple[str, int], nodes: Mapping[str, NodeAddress]) -> str:
     for name, node in nodes.items():
         if node.ip == ip and port in (node.object_port, node.container_port, node.account_port):
             return name
-    return shown(address)
+    return format_address(address)

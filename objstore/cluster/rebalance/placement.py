@@ -21,9 +21,9 @@ from dataclasses import dataclass
 from objstore.cluster.rebalance import device_changes
 from objstore.cluster.rebalance.changes import AddDrives, Change
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.plan import DriveMoves, Place, RingMoves, Step, Usage
+from objstore.cluster.rebalance.plan import DriveMoves, DriveUsage, Place, RebalanceStep, RingMoves
 from objstore.ring.builder.state import BuilderError, RingBuilder
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 STEPS_SHOWN = 6
 """Maximum number of steps in a plan. A drain needs one for each replica that a partition has on the drained drives,
@@ -33,7 +33,7 @@ _OVERLOAD_GRAIN = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class RingPlacement:
     """A planned change of one ring.
 
     builder: The builder after the first step.
@@ -45,11 +45,11 @@ class Placed:
     notes: tuple[str, ...]
 
 
-def place(ring: str, builder: RingBuilder, change: Change, now_s: int, usage: Usage) -> Placed:
+def place(ring: str, builder: RingBuilder, change: Change, now_s: int, usage: DriveUsage) -> RingPlacement:
     """Plans a change of one ring without modifying `builder`. The result is deterministic. Raises ChangeRefused."""
     changed = copy.deepcopy(builder)
     try:
-        notes = device_changes.make(changed, ring, change, now_s)
+        notes = device_changes.apply_to_builder(changed, ring, change, now_s)
         return _Trial(ring, builder, changed, notes, now_s, usage).best(is_growing=isinstance(change, AddDrives))
     except BuilderError as error:
         raise ChangeRefused(f"{ring} ring: {error}") from None
@@ -67,9 +67,9 @@ class _Trial:
     changed: RingBuilder
     notes: list[str]
     now_s: int
-    usage: Usage
+    usage: DriveUsage
 
-    def best(self, *, is_growing: bool) -> Placed:
+    def best(self, *, is_growing: bool) -> RingPlacement:
         """Places by weight, unless that would put replicas into the same failure domain.
 
         Adding drives also separates replicas that share a domain already. Other changes move no more than they must.
@@ -91,12 +91,12 @@ class _Trial:
         """Returns the overload at which no domain needs two replicas of a partition while another has none."""
         return math.ceil(self.changed.plan().required_overload * _OVERLOAD_GRAIN - 1e-6) / _OVERLOAD_GRAIN
 
-    def _by_weight(self, *more: str) -> Placed:
+    def _by_weight(self, *more: str) -> RingPlacement:
         return _placed(
             self.ring, self.before, copy.deepcopy(self.changed), self.now_s, self.usage, [*self.notes, *more]
         )
 
-    def _apart(self) -> tuple[Placed, str | None]:
+    def _apart(self) -> tuple[RingPlacement, str | None]:
         """Returns the placement with the overload that keeps replicas apart, and a message about a drive that lacks the
         space for it, if there is one."""
         builder, overload = copy.deepcopy(self.changed), self._needed_overload()
@@ -108,17 +108,19 @@ class _Trial:
         placed = _placed(self.ring, self.before, builder, self.now_s, self.usage, [*self.notes, note])
         return placed, next(_overfilled(placed.moves, self.usage), None)
 
-    def _together(self, full: str) -> Placed:
+    def _together(self, full: str) -> RingPlacement:
         """Places by weight, because there is not enough free space to keep replicas apart."""
         return self._by_weight(
             f"{self.ring} ring: {full}, so the replicas of some partitions share a failure domain until space is added"
         )
 
 
-def _placed(ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, usage: Usage, notes: list[str]) -> Placed:
+def _placed(
+    ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, usage: DriveUsage, notes: list[str]
+) -> RingPlacement:
     seed = f"{ring} {changed.version}"
     changed.rebalance(now_s=now_s, seed=seed)
-    first = Step(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
+    first = RebalanceStep(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
     last = copy.deepcopy(changed)
     found, is_more = _following(last, first, now_s, seed)
     moves = RingMoves(ring, found, is_more, usage.partition_bytes.get(ring), _drive_moves(before, last))
@@ -129,13 +131,15 @@ def _placed(ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, us
             "although other domains are available; add drives to the other domains first, or lower the replica count"
         )
     full = [f"{ring} ring: {text}, so it will refuse uploads" for text in _overfilled(moves, usage)]
-    return Placed(changed, moves, (*notes, *full))
+    return RingPlacement(changed, moves, (*notes, *full))
 
 
 # Steps
 
 
-def _following(builder: RingBuilder, first: Step, now_s: int, seed: str) -> tuple[tuple[Step, ...], bool]:
+def _following(
+    builder: RingBuilder, first: RebalanceStep, now_s: int, seed: str
+) -> tuple[tuple[RebalanceStep, ...], bool]:
     """Returns the first and the following steps, and whether there are more than STEPS_SHOWN. Rebalances `builder` as
     if the time had passed."""
     found = [first]
@@ -144,7 +148,7 @@ def _following(builder: RingBuilder, first: Step, now_s: int, seed: str) -> tupl
         if not moved:
             return tuple(found), False
         now_s += wait_s
-        found.append(Step(moved, wait_s))
+        found.append(RebalanceStep(moved, wait_s))
     return tuple(found[:STEPS_SHOWN]), True
 
 
@@ -178,13 +182,13 @@ def _drive_moves(before: RingBuilder, after: RingBuilder) -> tuple[DriveMoves, .
     return tuple(DriveMoves(*place, gains[place], gives[place]) for place in sorted({*gains, *gives}))
 
 
-def _overfilled(moves: RingMoves, usage: Usage) -> Iterator[str]:
+def _overfilled(moves: RingMoves, usage: DriveUsage) -> Iterator[str]:
     """Yields a message for each drive that would receive more than its free space, where that is known."""
     for drive in moves.drives:
         free_bytes = usage.room.get((drive.ip, drive.port, drive.device))
         incoming_bytes = (drive.gains - drive.gives) * (moves.partition_bytes or 0)
         if free_bytes is not None and incoming_bytes > free_bytes:
-            where = f"{shown((drive.ip, drive.port))}/{drive.device}"
+            where = f"{format_address((drive.ip, drive.port))}/{drive.device}"
             yield f"{where} would receive {incoming_bytes} bytes but has only {free_bytes} free"
 
 

@@ -17,7 +17,7 @@ Place = tuple[str, int, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Usage:
+class DriveUsage:
     """Measured sizes of the stored data and of the free space.
 
     partition_bytes: The average size of one partition replica, by ring name. Rings of unknown size are omitted.
@@ -27,13 +27,13 @@ class Usage:
     partition_bytes: Mapping[str, int] = field(default_factory=dict)
     room: Mapping[Place, int] = field(default_factory=dict)
 
-    def and_of(self, other: Usage) -> Usage:
+    def merged_with(self, other: DriveUsage) -> DriveUsage:
         """Merges another node's measurements with these. If both have a partition size, the larger one is kept."""
         sizes = {
             ring: max(self.partition_bytes.get(ring, 0), other.partition_bytes.get(ring, 0))
             for ring in {*self.partition_bytes, *other.partition_bytes}
         }
-        return Usage(sizes, {**self.room, **other.room})
+        return DriveUsage(sizes, {**self.room, **other.room})
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +48,7 @@ class DriveMoves:
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class RebalanceStep:
     """One step of a rebalance.
 
     moves: The number of partition replicas that change their drive.
@@ -69,7 +69,7 @@ class RingMoves:
     """
 
     ring: str
-    steps: tuple[Step, ...]
+    steps: tuple[RebalanceStep, ...]
     is_more: bool
     partition_bytes: int | None
     drives: tuple[DriveMoves, ...]
@@ -161,7 +161,7 @@ def _plan(value: Any) -> ChangePlan:
 def _ring(value: Any) -> RingMoves:
     return RingMoves(
         _text(value["ring"]),
-        tuple(Step(_count(each["moves"]), _count(each["wait_s"])) for each in value["steps"]),
+        tuple(RebalanceStep(_count(each["moves"]), _count(each["wait_s"])) for each in value["steps"]),
         bool(value["is_more"]),
         None if value["partition_bytes"] is None else _count(value["partition_bytes"]),
         tuple(_drive(each) for each in value["drives"]),

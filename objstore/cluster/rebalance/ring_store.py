@@ -22,7 +22,7 @@ from objstore.cluster.state.ring_manifest import (
     FILE_MODE,
     FILE_NAME,
     RING_SUFFIX,
-    Manifest,
+    RingManifest,
     RingSet,
     digest_of,
     is_ring_name,
@@ -88,12 +88,12 @@ class RingStore:
         ]
         return tuple((name, _signature(self.etc / name)) for name in names)
 
-    def ring_set(self, manifest: Manifest) -> RingSet:
+    def ring_set(self, manifest: RingManifest) -> RingSet:
         """Reads the rings of a manifest, which must be installed."""
         files = {name: (digest, (self.etc / name).read_bytes()) for name, digest in manifest.rings.items()}
         return RingSet(manifest.version, files)
 
-    def foreign_names(self, manifest: Manifest) -> list[str]:
+    def foreign_names(self, manifest: RingManifest) -> list[str]:
         """Returns the rings that neither match the manifest nor could have been written by the builder beside them."""
         known, digests = manifest.rings, self._digests(RING_SUFFIX)
         return [
@@ -126,13 +126,13 @@ class RingStore:
 
     # Writing
 
-    def taken_over(self) -> Manifest:
+    def taken_over(self) -> RingManifest:
         """Returns the manifest, after adopting any manual changes to the files under the next version.
 
         A missing ring is written from its builder. A foreign ring is neither adopted nor changed.
         """
         found = read_manifest(self.etc, self._fs)
-        known = found or Manifest()
+        known = found or RingManifest()
         foreign = {f"{name}{RING_SUFFIX}" for name in self.foreign_names(known)}
         missing = self._without_ring()
         rings = {
@@ -155,11 +155,11 @@ class RingStore:
     def install(
         self,
         builders: Mapping[str, RingBuilder],
-        manifest: Manifest,
+        manifest: RingManifest,
         *,
         has_more: bool = False,
         arrived: Collection[str] = (),
-    ) -> Manifest:
+    ) -> RingManifest:
         """Atomically writes builders, their rings and the next manifest, and returns that manifest.
 
         Each ring lists the replicas that it moves and those that were still moving.
@@ -200,7 +200,7 @@ class RingStore:
         self._move_into_place()
         return new
 
-    def mark(self, manifest: Manifest) -> None:
+    def mark(self, manifest: RingManifest) -> None:
         """Rewrites the manifest with different flags. It must describe the same files as the previous one."""
         self._fs.replace_file(str(self.etc / FILE_NAME), manifest.to_bytes(), FILE_MODE)
 
@@ -215,12 +215,12 @@ class RingStore:
             self._move_into_place()
         self._remove(self.etc / _NEXT)
 
-    def rebuilt(self, builders: Mapping[str, RingBuilder], now_s: int) -> Manifest:
+    def rebuilt(self, builders: Mapping[str, RingBuilder], now_s: int) -> RingManifest:
         """Installs builders that were recreated from the current rings.
 
         The builders that they replace are first copied to backups/<unix time>.<name>.
         """
-        known = read_manifest(self.etc, self._fs) or Manifest()
+        known = read_manifest(self.etc, self._fs) or RingManifest()
         for name in builders:
             if self.builder_path(name).exists():
                 copy = self.etc / _BACKUPS / f"{now_s}.{name}{BUILDER_SUFFIX}"

@@ -22,36 +22,36 @@ import logging
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
 
-from objstore.cluster.rebalance.coordinator import Holder, VersionConflict
+from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
-from objstore.cluster.state.node_state import ClusterFacts
-from objstore.cluster.state.ring_manifest import Manifest
+from objstore.cluster.state.node_state import ClusterView
+from objstore.cluster.state.ring_manifest import RingManifest
 from objstore.runtime.clock import Clock
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
 NAMED_MAX = 5
 RELEASING = "the old replicas leave the quorum"
 """The beginning of the status text when only the release of old replicas remains, and no step follows automatically."""
-SILENT_S = 30.0
+UNRESPONSIVE_S = 30.0
 """A node that has not responded for this long, which is several rounds, is reported as unavailable."""
 _log = logging.getLogger("objstore.steps")
 
 
-class Steps:
+class StepScheduler:
     """The scheduler of automatic steps. Every method can raise OSError or DomainError for errors in the local files.
 
     In the methods, `known` has the addresses of the storage servers whose nodes report their state in `facts`.
     """
 
-    def __init__(self, holder: Holder, clock: Clock, foreign: ForeignNodes) -> None:
+    def __init__(self, holder: RingCoordinator, clock: Clock, foreign: ForeignNodes) -> None:
         self._coordinator = holder
         self._clock = clock
         self._foreign = foreign
         self._refused: tuple[int, str] = (0, "")
         self._due: tuple[int, float] = (-1, 0.0)
 
-    def text(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
+    def text(self, facts: ClusterView, known: AbstractSet[Address]) -> str:
         """Describes what the next step is waiting for, or returns "" if there is no next step."""
         manifest = self._coordinator.following()
         if self._is_step_due(manifest):
@@ -65,32 +65,34 @@ class Steps:
             texts.append(self._waiting_text(RELEASING, manifest, facts, known))
         return "; ".join(texts)
 
-    def _waiting_text(self, subject: str, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
-        behind = [f"{shown(each)} (has other rings)" for each in self._foreign.behind(known, manifest.version)]
+    def _waiting_text(
+        self, subject: str, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]
+    ) -> str:
+        behind = [f"{format_address(each)} (has other rings)" for each in self._foreign.behind(known, manifest.version)]
         waiting = [*_waiting_for(facts, manifest.version), *behind]
         if waiting:
             return f"{subject} when replication has finished; waiting for: {_named(waiting)}{_cause(facts)}"
         wait_s = self._wait_s(known, manifest.version)
         if wait_s > 0:
-            foreign = _named(list(map(shown, self._foreign.among(known, manifest.version))))
+            foreign = _named(list(map(format_address, self._foreign.among(known, manifest.version))))
             return (
                 f"{subject} in {-(-wait_s // 60):.0f} min, when min_part_hours (at least an hour) have passed, "
                 f"because progress is unknown at {foreign} (not a member)"
             )
         return f"{subject} now"
 
-    def foreseen(self, facts: ClusterFacts, known: AbstractSet[Address]) -> str:
+    def foreseen(self, facts: ClusterView, known: AbstractSet[Address]) -> str:
         """Returns the same as text(), for a caller that does not apply steps. It first checks whether a step that is
         due would be refused."""
         manifest = self._coordinator.following()
         if self._is_step_due(manifest) and self._has_converged(manifest, facts, known):
             try:
-                self._coordinator.foresee(manifest.version)
+                self._coordinator.check_next_step(manifest.version)
             except ChangeRefused as error:
                 self._refused = manifest.version, str(error)
         return self.text(facts, known)
 
-    def go_on(self, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
+    def go_on(self, facts: ClusterView, known: AbstractSet[Address]) -> bool:
         """Applies the next step if it is due, and returns whether the rings changed. `facts` is from the round that
         just ended."""
         manifest = self._coordinator.following()
@@ -109,7 +111,7 @@ class Steps:
         _log.info("every moved replica is in sync: the old replicas leave their quorums")
         return True
 
-    def _step(self, manifest: Manifest) -> bool:
+    def _step(self, manifest: RingManifest) -> bool:
         """Applies the next step and returns whether the rings changed. Raises VersionConflict."""
         try:
             moves = self._coordinator.go_on(manifest.version)
@@ -120,11 +122,11 @@ class Steps:
         _log.info("replication has finished; applied the next step moves=%d", moves)
         return moves > 0
 
-    def _is_step_due(self, manifest: Manifest) -> bool:
+    def _is_step_due(self, manifest: RingManifest) -> bool:
         """Returns whether a further step follows once the last one is complete."""
         return manifest.has_more and not manifest.is_paused and self._refused[0] != manifest.version
 
-    def _has_converged(self, manifest: Manifest, facts: ClusterFacts, known: AbstractSet[Address]) -> bool:
+    def _has_converged(self, manifest: RingManifest, facts: ClusterView, known: AbstractSet[Address]) -> bool:
         version = manifest.version
         if facts.version != version:
             return False
@@ -143,17 +145,17 @@ class Steps:
         return self._due[1] - now_s
 
 
-def _waiting_for(facts: ClusterFacts, version: int) -> Iterator[str]:
+def _waiting_for(facts: ClusterView, version: int) -> Iterator[str]:
     """Yields the names of the nodes that have not reported convergence at this version."""
     for node in facts.nodes:
         if node.rings.version != version or node.settled != version or node.problem:
             yield node.name
 
 
-def _cause(facts: ClusterFacts) -> str:
+def _cause(facts: ClusterView) -> str:
     """Names the nodes and drives that are down. Any one of them keeps the replicators of all its peers from
     finishing."""
-    down = [node.name for node in facts.nodes if node.age_s is None or node.age_s > SILENT_S]
+    down = [node.name for node in facts.nodes if node.age_s is None or node.age_s > UNRESPONSIVE_S]
     down += [f"{node.name}/{drive}" for node in facts.nodes if node.name not in down for drive in node.unavailable]
     return f"; unavailable: {_named(down)} (bring it back, or remove it with --lost)" if down else ""
 

@@ -15,9 +15,9 @@ from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.local.servers import ServerFile
-from objstore.cluster.rebalance.plan import Place, Usage
+from objstore.cluster.rebalance.plan import DriveUsage, Place
 from objstore.ring.model import Ring
-from objstore.runtime.concurrency.timed_calls import of_drives
+from objstore.runtime.concurrency.timed_calls import call_on_drives
 
 PARTITIONS_SAMPLED = 8
 """Number of partitions sampled for each drive and ring."""
@@ -29,7 +29,9 @@ not cached."""
 _BLOCK_BYTES = 512
 
 
-def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Iterable[Path] = ()) -> Usage:
+def measure_usage(
+    servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drives: Iterable[Path] = ()
+) -> DriveUsage:
     """Measures the local drives. A drive that does not respond within DRIVE_S is left out.
 
     servers: The storage servers of this machine.
@@ -49,13 +51,13 @@ def measured(servers: Sequence[ServerFile], rings: Mapping[str, Ring], new_drive
                 paths[(*server.address, device)] = path
                 held.setdefault(path, []).append((name, count))
         paths |= {(*server.address, path.name): path for path in new_drives if path.parent == server.devices}
-    found = of_drives({str(path): partial(_sizes, path, held.get(path, [])) for path in paths.values()}, DRIVE_S)
+    found = call_on_drives({str(path): partial(_sizes, path, held.get(path, [])) for path in paths.values()}, DRIVE_S)
     for name, size, count in chain.from_iterable(found.values()):
         used[name] += size
         assigned[name] += count
     paths = {place: path for place, path in paths.items() if str(path) in found}
     sizes = {name: used[name] // assigned[name] for name in assigned if assigned[name]}
-    return Usage(sizes, _free_bytes(paths))
+    return DriveUsage(sizes, _free_bytes(paths))
 
 
 def ring_directory(ring: str) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
-from objstore.cluster.local.servers import PROXY_NODE, ServerFile, glance
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_servers
 from objstore.cluster.setup import ini_templates
 from objstore.cluster.setup.init import free_port
 from objstore.cluster.state import members
@@ -25,7 +25,7 @@ def make(directory: ClusterDirectory, fs: Fs) -> None:
     """
     if directory.console_conf.exists() or not directory.has_proxy:
         return
-    servers = glance(directory)
+    servers = scan_servers(directory)
     proxy = next(server for server in servers if server.node == PROXY_NODE)
     ip, proxy_port = proxy.address
     taken = _ports(directory, servers)

@@ -18,7 +18,7 @@ WEIGHT_MAX = 1_000_000
 """Maximum weight of one drive, which corresponds to a petabyte."""
 
 
-def of(paths: Sequence[Path], weight: int | None, *, is_by_size: bool = True) -> dict[str, float]:
+def weights_of(paths: Sequence[Path], weight: int | None, *, is_by_size: bool = True) -> dict[str, float]:
     """Returns the weights of a new node's drives, by name. Raises OSError.
 
     weight: The weight that the operator gave for each drive, if any.

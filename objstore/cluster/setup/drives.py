@@ -17,7 +17,7 @@ from objstore.cluster.setup.init import InitError, check_directory
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
-from objstore.ring.identity.drive_label import Label, foreign_label, read_labels
+from objstore.ring.identity.drive_label import DriveLabel, foreign_label, read_labels
 from objstore.runtime.disk.devices import is_safe_name
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.identity import cluster_id
@@ -30,7 +30,7 @@ class DriveError(DomainError):
 
 
 @dataclass(frozen=True, slots=True)
-class Drives:
+class NodeDrives:
     """The drives of one node.
 
     root: Their parent directory.
@@ -46,7 +46,7 @@ class Drives:
         return [self.root / name for name in self.names]
 
 
-def found(paths: Sequence[Path], fs: Fs) -> Drives:
+def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
     """Validates the paths of a node's drives, and creates the directories that are missing. Raises DriveError."""
     if not 0 < len(paths) <= _DRIVES_MAX:
         raise DriveError(f"{len(paths)} drives: expected 1 to {_DRIVES_MAX}")
@@ -71,10 +71,10 @@ def found(paths: Sequence[Path], fs: Fs) -> Drives:
     if any(mounted) and not all(mounted):
         bare = root / names[mounted.index(False)]
         raise DriveError(f"{bare}: nothing is mounted there, although other drives are mount points; mount it first")
-    return Drives(root, names, all(mounted))
+    return NodeDrives(root, names, all(mounted))
 
 
-def check_data(drives: Drives, secrets: HashSecrets) -> None:
+def check_data(drives: NodeDrives, secrets: HashSecrets) -> None:
     """Raises DriveError if a drive has a label or data of another cluster, and OSError if it cannot be read."""
     for path in drives.paths:
         foreign = next((file for file, is_ours in sampled(path, secrets) if not is_ours), None)
@@ -91,7 +91,7 @@ def check_data(drives: Drives, secrets: HashSecrets) -> None:
             )
 
 
-def check_unused(path: Path, is_in_use: Callable[[Label], bool]) -> None:
+def check_unused(path: Path, is_in_use: Callable[[DriveLabel], bool]) -> None:
     """Raises DriveError if this cluster uses a new drive at another place, and OSError if the drive cannot be read."""
     label = next(filter(is_in_use, read_labels(path).values()), None)
     if label is not None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup import drive_weights, node_layout
-from objstore.cluster.setup.drives import Drives, check_data
+from objstore.cluster.setup.drives import NodeDrives, check_data
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.init import (
     InitError,
@@ -28,7 +28,7 @@ from objstore.cluster.setup.init import (
 )
 from objstore.cluster.setup.new_rings import NewNode
 from objstore.cluster.state import members
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.trust import certificate
 from objstore.cluster.trust import join_token as token
 from objstore.cluster.trust.certificate import Certificate
@@ -37,7 +37,7 @@ from objstore.cluster.trust.join_token import Token
 from objstore.cluster.trust.token_store import TokenStore
 from objstore.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.net.listen import is_free, shown
+from objstore.runtime.net.listen import format_address, is_free
 
 AGENT_PORT = 6199
 _NODE_ID_BYTES = 8
@@ -54,7 +54,7 @@ class FirstNode:
     """
 
     zone: str
-    drives: Drives
+    drives: NodeDrives
     ip: str
     agent_port: int = AGENT_PORT
     rsync_port: int = 0
@@ -71,7 +71,8 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, node: FirstNode, fs:
     members.checked_zone(node.zone)
     if not is_free((node.ip, node.agent_port)):
         raise InitError(
-            f"{shown((node.ip, node.agent_port))}: the address is in use or does not belong to this machine; choose "
+            f"{format_address((node.ip, node.agent_port))}: the address is in use or does not belong to this machine; "
+            "choose "
             "another with --ip or --agent-port"
         )
     check_plan(plan)
@@ -89,11 +90,11 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, node: FirstNode, fs:
         node_layout.write_identity(draft, identity)
         node_layout.write_node(draft, cluster.holding, cluster, node.drives)
         me = cluster.holding
-        weights = drive_weights.of(node.drives.paths, node.weight)
+        weights = drive_weights.weights_of(node.drives.paths, node.weight)
         new = NewNode(me.name, me.zone_number, me.ip, me.ports["object"], node.drives.names, weights)
         write_rings(draft, plan, [new])
         members.write(draft, cluster, fs)
-        join_token = token.new(identity.fingerprint, shown((node.ip, node.agent_port)))
+        join_token = token.new(identity.fingerprint, format_address((node.ip, node.agent_port)))
         TokenStore(draft, fs).add(join_token, int(time.time()))
         draft.chmod(0o755)
         fs.rename_durable(str(draft), str(directory.etc))
@@ -111,7 +112,7 @@ def _members(node: FirstNode, plan: InitPlan, identity: Certificate) -> Members:
     first_port = node_layout.free_ports(node.ip, plan.base_port)
     ports = {kind: first_port + offset for offset, kind in enumerate(STORAGE_KINDS)}
     rsync_port = node.rsync_port or node_layout.free_ports(node.ip, first_port + len(STORAGE_KINDS), 1)
-    me = Member(
+    me = ClusterMember(
         new_id(),
         "n1",
         node.zone,
@@ -122,4 +123,4 @@ def _members(node: FirstNode, plan: InitPlan, identity: Certificate) -> Members:
         ports,
     )
     empty = Members(secrets.token_hex(_CLUSTER_ID_BYTES), 1, 0, me.id, rsync_port, (), weights_by_size=True)
-    return replace(empty.joined_by(me), version=1)
+    return replace(empty.with_node(me), version=1)

@@ -24,7 +24,7 @@ from objstore.config.errors import ConfigError, ConfigProblem, located
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.net.listen import is_free, listen, shown
+from objstore.runtime.net.listen import format_address, is_free, listen
 
 STORAGE_IP = "127.0.0.1"
 _PORT_STEP = 10
@@ -130,7 +130,9 @@ def check_plan(plan: InitPlan) -> None:
     if not 0 < plan.part_power <= 24:
         raise InitError(f"--part-power {plan.part_power}: expected 1 to 24")
     if plan.port and not is_free((plan.ip, plan.port)):
-        raise InitError(f"--port {plan.port}: {shown((plan.ip, plan.port))} is in use or is not a local address")
+        raise InitError(
+            f"--port {plan.port}: {format_address((plan.ip, plan.port))} is in use or is not a local address"
+        )
 
 
 def _nodes(plan: InitPlan) -> Iterator[NewNode]:

@@ -18,9 +18,9 @@ from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.setup import ini_templates
-from objstore.cluster.setup.drives import Drives
+from objstore.cluster.setup.drives import NodeDrives
 from objstore.cluster.setup.init import InitError, write_new
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE, Certificate
 from objstore.cluster.trust.cluster_key import KEY_FILE as CLUSTER_KEY_FILE
@@ -40,7 +40,7 @@ SHARED_MAX = 4 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Shared:
+class SharedSecrets:
     """The secrets that every node has.
 
     swift_conf: The text of swift.conf, decoded as Latin-1.
@@ -57,7 +57,7 @@ class Shared:
 
 
 @dataclass(frozen=True, slots=True)
-class Proxy:
+class ProxyListener:
     """The address of a node's proxy, and the text of its `workers` setting."""
 
     ip: str
@@ -65,7 +65,7 @@ class Proxy:
     workers: str
 
 
-def shared_of(fields: Fields) -> Shared:
+def shared_of(fields: Fields) -> SharedSecrets:
     """Parses the output of SharedSecrets.to_json(). Raises BadFields."""
     tempauth = fields.object("tempauth")
     if not all(name.isprintable() and "[" not in name for name in tempauth.names(_SETTINGS_MAX)):
@@ -74,19 +74,19 @@ def shared_of(fields: Fields) -> Shared:
         key = parse(fields.long_text("key", TEXT_MAX), "key").text()
     except KeyFileError as error:
         raise BadFields(str(error)) from None
-    return Shared(
+    return SharedSecrets(
         fields.long_text("swift_conf", _SWIFT_CONF_MAX),
         {name: tempauth.long_text(name, 1 << 16) for name in tempauth.names(_SETTINGS_MAX)},
         key,
     )
 
 
-def shared_in(etc: Path, proxy_conf: Path) -> Shared:
+def shared_in(etc: Path, proxy_conf: Path) -> SharedSecrets:
     """Reads the secrets that a node passes on to a joining node. Raises OSError or ConfigError."""
     tempauth = {}
     if proxy_conf.exists():
         tempauth = {key: entry.value for key, entry in read_ini(proxy_conf).entries(TEMPAUTH).items() if key != "use"}
-    return Shared(
+    return SharedSecrets(
         (etc / "swift.conf").read_text(encoding="latin-1"),
         tempauth,
         decoded((etc / CLUSTER_KEY_FILE).read_bytes()).strip(),
@@ -108,13 +108,13 @@ def write_identity(draft: Path, identity: Certificate) -> None:
     write_new(draft / KEY_FILE, identity.key.decode(), 0o600)
 
 
-def write_shared(draft: Path, shared: Shared) -> None:
+def write_shared(draft: Path, shared: SharedSecrets) -> None:
     """Writes swift.conf and the cluster key."""
     write_new(draft / "swift.conf", shared.swift_conf, 0o600, encoding="latin-1")
     write_new(draft / CLUSTER_KEY_FILE, shared.key + "\n", 0o600)
 
 
-def write_node(draft: Path, node: Member, members: Members, drives: Drives) -> None:
+def write_node(draft: Path, node: ClusterMember, members: Members, drives: NodeDrives) -> None:
     """Writes the ini files of a node's storage servers."""
     (draft / node.name).mkdir()
     rsync = f"rsync://{{replication_ip}}:{members.rsync_port}"
@@ -125,6 +125,6 @@ def write_node(draft: Path, node: Member, members: Members, drives: Drives) -> N
         write_new(draft / node.name / f"{kind}-server.conf", text, 0o644)
 
 
-def write_proxy(draft: Path, proxy: Proxy, shared: Shared) -> None:
+def write_proxy(draft: Path, proxy: ProxyListener, shared: SharedSecrets) -> None:
     text = ini_templates.proxy_conf(proxy.ip, proxy.port, proxy.workers, shared.tempauth)
     write_new(draft / "proxy-server.conf", text, 0o600)

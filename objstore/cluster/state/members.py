@@ -26,7 +26,7 @@ from objstore.cluster.directory import MEMBERS_FILE, STORAGE_KINDS
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
 FILE_NAME = MEMBERS_FILE
 NODES_MAX = 1000
@@ -34,7 +34,7 @@ BYTES_MAX = 1 << 20
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,31}\Z")
 _ZONE_NUMBER_MAX = (1 << 31) - 1
 
-Stamp = tuple[int, int]
+MembersVersion = tuple[int, int]
 """The (term, version) of a members file. A newer file compares greater."""
 
 
@@ -43,7 +43,7 @@ class MembersError(DomainError):
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class ClusterMember:
     """A node of the cluster.
 
     zone: The zone name that the operator gave.
@@ -74,27 +74,27 @@ class Members:
     version: int
     holder: str
     rsync_port: int
-    nodes: tuple[Member, ...]
+    nodes: tuple[ClusterMember, ...]
     weights_by_size: bool = False
 
     @property
-    def stamp(self) -> Stamp:
+    def stamp(self) -> MembersVersion:
         return self.term, self.version
 
     @property
-    def holding(self) -> Member:
+    def holding(self) -> ClusterMember:
         """The ring coordinator."""
         found = self.by_id(self.holder)
         assert found is not None, "parse() and the changes below keep the holder among the nodes"
         return found
 
-    def by_id(self, node_id: str) -> Member | None:
+    def by_id(self, node_id: str) -> ClusterMember | None:
         return next((node for node in self.nodes if node.id == node_id), None)
 
-    def by_fingerprint(self, fingerprint: str) -> Member | None:
+    def by_fingerprint(self, fingerprint: str) -> ClusterMember | None:
         return next((node for node in self.nodes if node.fingerprint == fingerprint), None)
 
-    def named(self, name: str) -> Member:
+    def named(self, name: str) -> ClusterMember:
         """Returns the node with this name or address. Raises MembersError."""
         for node in self.nodes:
             if name in (node.name, node.ip):
@@ -110,7 +110,7 @@ class Members:
 
     # Changes. Each returns a copy with the next version.
 
-    def joined_by(self, node: Member) -> Members:
+    def with_node(self, node: ClusterMember) -> Members:
         """Adds a node, or replaces the entry that has its id. Raises MembersError."""
         others = [each for each in self.nodes if each.id != node.id]
         for other in others:
@@ -118,7 +118,8 @@ class Members:
                 raise MembersError(f"a node named {node.name} already exists")
             if (other.ip, other.agent_port) == (node.ip, node.agent_port):
                 raise MembersError(
-                    f"{shown((node.ip, node.agent_port))} is the address of node {other.name}; if that node is "
+                    f"{format_address((node.ip, node.agent_port))} is the address of node {other.name}; "
+                    "if that node is "
                     f"permanently lost, run: objstore node remove DIR {other.name}"
                 )
             if other.ip == node.ip and set(other.ports.values()) & set(node.ports.values()):
@@ -128,7 +129,7 @@ class Members:
         position = next((i for i, each in enumerate(self.nodes) if each.id == node.id), len(others))
         return replace(self, version=self.version + 1, nodes=(*others[:position], node, *others[position:]))
 
-    def left_by(self, node_id: str) -> Members:
+    def without_node(self, node_id: str) -> Members:
         """Removes a node. Raises MembersError if it is the coordinator."""
         if node_id == self.holder:
             raise MembersError(
@@ -136,7 +137,7 @@ class Members:
             )
         return replace(self, version=self.version + 1, nodes=tuple(node for node in self.nodes if node.id != node_id))
 
-    def held_by(self, node_id: str) -> Members:
+    def with_coordinator(self, node_id: str) -> Members:
         """Makes a node the coordinator of the next term. Raises MembersError."""
         if self.by_id(node_id) is None:
             raise MembersError(f"no node with id {node_id}")
@@ -154,7 +155,7 @@ def free_name(members: Members) -> str:
     return f"n{max(numbers, default=0) + 1}"
 
 
-def zone_number(zone: str, nodes: Iterable[Member]) -> int:
+def zone_number(zone: str, nodes: Iterable[ClusterMember]) -> int:
     """Returns the number of a zone. A new zone named like z7 gets 7 if that is free, and otherwise the lowest free
     number."""
     known = {node.zone: node.zone_number for node in nodes}
@@ -208,13 +209,13 @@ def write(etc: Path, members: Members, fs: Fs) -> None:
     fs.replace_file(str(etc / FILE_NAME), members.to_json())
 
 
-def member_of(fields: Fields) -> Member:
+def member_of(fields: Fields) -> ClusterMember:
     """Parses one node. Raises BadFields."""
     name, zone = fields.text("name"), fields.text("zone")
     for key, value in (("name", name), ("zone", zone)):
         if not _NAME.match(value):
             raise BadFields(f"node: {key}: expected 1 to 32 letters, digits and any of ._-")
-    return Member(
+    return ClusterMember(
         id=fields.hexadecimal("id", 8),
         name=name,
         zone=zone,

@@ -11,13 +11,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore.cluster.state import members as files
-from objstore.cluster.state.members import Member, Members, MembersError
+from objstore.cluster.state.members import ClusterMember, Members, MembersError
 from objstore.core.errors import DomainError
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 
-class NotHolder(DomainError):
+class NotCoordinator(DomainError):
     """The node that received the request is not the ring coordinator."""
 
 
@@ -25,7 +25,7 @@ class MembersRefused(DomainError):
     """A members file was not adopted."""
 
 
-class SplitHolders(MembersRefused):
+class SplitBrain(MembersRefused):
     """Two nodes claim to be the ring coordinator in the same term."""
 
 
@@ -44,32 +44,34 @@ class Membership:
         return self._members
 
     @property
-    def me(self) -> Member | None:
+    def me(self) -> ClusterMember | None:
         """This node's entry, or None if the node has been removed."""
         return self._members.by_id(self.node_id)
 
     @property
-    def is_holder(self) -> bool:
+    def is_coordinator(self) -> bool:
         return self._members.holder == self.node_id
 
-    def require_holder(self) -> Members:
+    def require_coordinator(self) -> Members:
         """Returns the members if this node is the coordinator. Otherwise raises NotCoordinator, which names the
         coordinator."""
         members = self._members
         if members.holder != self.node_id:
             holder = members.holding
-            raise NotHolder(f"the ring coordinator is {holder.name} ({shown((holder.ip, holder.agent_port))})")
+            raise NotCoordinator(
+                f"the ring coordinator is {holder.name} ({format_address((holder.ip, holder.agent_port))})"
+            )
         return members
 
     def change(self, change: Callable[[Members], Members]) -> Members:
         """Applies a change on the coordinator and writes it durably. Raises NotCoordinator, MembersError or OSError."""
         with self._lock:
-            return self._written(change(self.require_holder()))
+            return self._written(change(self.require_coordinator()))
 
     def take_over(self) -> Members:
         """Makes this node the coordinator of the next term. Raises MembersError or OSError."""
         with self._lock:
-            return self._written(self._members.held_by(self.node_id))
+            return self._written(self._members.with_coordinator(self.node_id))
 
     def adopt(self, new: Members) -> bool:
         """Stores members received from another node. Returns False if they are unchanged. Raises MembersRefused or
@@ -86,7 +88,7 @@ class Membership:
         if new.cluster != old.cluster:
             raise MembersRefused("the members file belongs to another cluster")
         if new.term == old.term and new.holder != old.holder:
-            raise SplitHolders(
+            raise SplitBrain(
                 f"two nodes claim to be the ring coordinator in term {new.term}: {new.holding.name} and "
                 f"{old.holding.name}; choose one and run there: objstore node holder DIR --lost"
             )
@@ -110,4 +112,4 @@ def _shown(members: Members) -> str:
     return f"term {members.term} version {members.version}"
 
 
-__all__ = ["Membership", "MembersError", "MembersRefused", "NotHolder", "SplitHolders"]
+__all__ = ["Membership", "MembersError", "MembersRefused", "NotCoordinator", "SplitBrain"]

@@ -12,10 +12,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from objstore.cluster.state.members import NODES_MAX, Stamp
+from objstore.cluster.state.members import NODES_MAX, MembersVersion
 from objstore.cluster.state.ring_install import RingState, state_of
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.cluster.trust.cluster_key import OLDEST, KeyStamp
+from objstore.cluster.trust.cluster_key import OLDEST, KeyVersion
 
 _DRIVE_NAME_MAX = 255
 
@@ -31,11 +31,11 @@ class NodeState:
     unavailable: The names of its drives that cannot be used.
     """
 
-    members: Stamp
+    members: MembersVersion
     holder: str
     rings: RingState
     settled: int = 0
-    key: KeyStamp = OLDEST
+    key: KeyVersion = OLDEST
     voteless: int = 0
     unavailable: tuple[str, ...] = ()
 
@@ -53,7 +53,7 @@ class NodeState:
 
 
 @dataclass(frozen=True, slots=True)
-class NodeFact:
+class ObservedNode:
     """A node as the coordinator sees it.
 
     age_s: The time since its last response, or None if it has never responded.
@@ -85,7 +85,7 @@ class NodeFact:
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterFacts:
+class ClusterView:
     """The coordinator's view of the cluster.
 
     holder: The coordinator's name.
@@ -98,7 +98,7 @@ class ClusterFacts:
     holder: str
     version: int
     digests: dict[str, str]
-    nodes: tuple[NodeFact, ...]
+    nodes: tuple[ObservedNode, ...]
     foreign: tuple[str, ...] = ()
     age_s: float = 0.0
     steps: str = ""
@@ -116,7 +116,7 @@ class ClusterFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class Push:
+class PushPlan:
     """The files to push to a node. `problem` describes files on the node that must not be replaced."""
 
     members: bool
@@ -124,7 +124,9 @@ class Push:
     problem: str = ""
 
 
-def lacking(name: str, own: Stamp, rings: RingState, theirs: NodeState, *, is_forced: bool = False) -> Push:
+def plan_push(
+    name: str, own: MembersVersion, rings: RingState, theirs: NodeState, *, is_forced: bool = False
+) -> PushPlan:
     """Decides what to push to a node, given the coordinator's members version (`own`) and `rings`.
 
     A ring that was copied to the node by hand is kept, unless `is_forced` is true.
@@ -138,14 +140,14 @@ def lacking(name: str, own: Stamp, rings: RingState, theirs: NodeState, *, is_fo
             "possibly from another coordinator; to keep this coordinator's rings, run there: objstore node holder "
             "DIR --lost"
         )
-        return Push(has_older_members, False, problem)
+        return PushPlan(has_older_members, False, problem)
     if foreign and not is_forced:
         problem = (
             f"{name}: {', '.join(foreign)} was copied there by hand and is kept; to replace it, run: objstore ring "
             "push DIR"
         )
-        return Push(has_older_members, False, problem)
-    return Push(has_older_members, bool(different) or theirs.rings.version < rings.version)
+        return PushPlan(has_older_members, False, problem)
+    return PushPlan(has_older_members, bool(different) or theirs.rings.version < rings.version)
 
 
 def node_state_of(fields: Fields) -> NodeState:
@@ -164,10 +166,10 @@ def node_state_of(fields: Fields) -> NodeState:
     raise BadFields("state: members: expected a term and a version")
 
 
-def cluster_facts_of(fields: Fields) -> ClusterFacts:
+def cluster_view_of(fields: Fields) -> ClusterView:
     """Raises BadFields."""
     rings = state_of(fields.object("rings"))
-    return ClusterFacts(
+    return ClusterView(
         holder=fields.text("holder", 64),
         version=rings.version,
         digests=dict(rings.digests),
@@ -178,22 +180,22 @@ def cluster_facts_of(fields: Fields) -> ClusterFacts:
     )
 
 
-def parsed_facts(body: bytes) -> ClusterFacts:
+def parse_cluster_view(body: bytes) -> ClusterView:
     """Raises BadFields."""
-    return cluster_facts_of(Fields.parse(body, "facts"))
+    return cluster_view_of(Fields.parse(body, "facts"))
 
 
-def facts_body(facts: ClusterFacts) -> bytes:
+def encode_cluster_view(facts: ClusterView) -> bytes:
     return json.dumps(facts.to_json()).encode()
 
 
-def aged(facts: ClusterFacts, seconds: float) -> ClusterFacts:
+def aged(facts: ClusterView, seconds: float) -> ClusterView:
     """Returns the same view with all ages increased by `seconds`."""
     nodes = (node if node.age_s is None else replace(node, age_s=node.age_s + seconds) for node in facts.nodes)
     return replace(facts, nodes=tuple(nodes), age_s=facts.age_s + seconds)
 
 
-def differing(facts: ClusterFacts) -> Iterable[tuple[str, str]]:
+def differing(facts: ClusterView) -> Iterable[tuple[str, str]]:
     """Yields (node, ring) for every ring that differs from the coordinator's."""
     return (
         (node.name, ring)
@@ -204,9 +206,9 @@ def differing(facts: ClusterFacts) -> Iterable[tuple[str, str]]:
     )
 
 
-def _node_fact(fields: Fields) -> NodeFact:
+def _node_fact(fields: Fields) -> ObservedNode:
     is_known = fields.plain().get("age_ms") is not None
-    return NodeFact(
+    return ObservedNode(
         fields.text("name", 64),
         fields.text("ip", 64),
         fields.number("age_ms") / 1000 if is_known else None,
@@ -226,7 +228,7 @@ def _unavailable(fields: Fields) -> tuple[str, ...]:
     return tuple(name[:_DRIVE_NAME_MAX] for name in names)
 
 
-def _key_stamp(fields: Fields) -> KeyStamp:
+def _key_stamp(fields: Fields) -> KeyVersion:
     """Parses the key version. A node of an older release reports none, and has the original key."""
     match fields.plain().get("key", list(OLDEST)):
         case [int() as generation, int() as phase] if generation >= 0 and phase >= 0:

@@ -19,7 +19,7 @@ from objstore.cluster.state.ring_manifest import (
     FILE_MODE,
     RING_SUFFIX,
     InvalidManifest,
-    Manifest,
+    RingManifest,
     RingSet,
     digest_of,
     is_ring_name,
@@ -171,18 +171,18 @@ class InstalledRings:
             os.close(fd)
         return temporary
 
-    def _manifests(self) -> tuple[Manifest, Manifest]:
+    def _manifests(self) -> tuple[RingManifest, RingManifest]:
         """Returns the installed and the incoming manifest. A damaged manifest counts as empty, so the next push reports
         the ring files as foreign."""
         try:
-            installed = read_manifest(self._etc, self._fs) or Manifest()
+            installed = read_manifest(self._etc, self._fs) or RingManifest()
         except InvalidManifest:
-            installed = Manifest()
+            installed = RingManifest()
         try:
             data = self._fs.content(str(self._etc / _NEXT))
-            incoming = Manifest() if data is None else parsed_manifest(data, _NEXT)
+            incoming = RingManifest() if data is None else parsed_manifest(data, _NEXT)
         except InvalidManifest:
-            incoming = Manifest()
+            incoming = RingManifest()
         return installed, incoming
 
     def _digest(self, name: str) -> str:

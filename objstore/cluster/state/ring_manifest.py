@@ -41,7 +41,7 @@ class InvalidManifest(DomainError):
 
 
 @dataclass(frozen=True, slots=True)
-class Manifest:
+class RingManifest:
     """The content of rings.json. `rings` and `builders` map file names to hexadecimal SHA-256 digests."""
 
     version: int = 0
@@ -68,12 +68,12 @@ class RingSet:
     version: int
     files: Mapping[str, tuple[str, bytes]]
 
-    def manifest(self) -> Manifest:
+    def manifest(self) -> RingManifest:
         """Returns the manifest that a node without builders stores."""
-        return Manifest(self.version, {name: digest for name, (digest, _) in self.files.items()})
+        return RingManifest(self.version, {name: digest for name, (digest, _) in self.files.items()})
 
 
-def parsed_manifest(data: bytes, where: str) -> Manifest:
+def parsed_manifest(data: bytes, where: str) -> RingManifest:
     """Parses a manifest. Raises InvalidManifest with a message that begins with `where`."""
     try:
         value = json.loads(data)
@@ -86,10 +86,10 @@ def parsed_manifest(data: bytes, where: str) -> Manifest:
         raise InvalidManifest(f"{where}: version is {version!r:.60}: expected 0 or more")
     rings = _digests(value.get("rings"), _RING_NAME, f"{where}: rings")
     builders = _digests(value.get("builders", {}), _BUILDER_NAME, f"{where}: builders")
-    return Manifest(version, rings, builders, *(value.get(name) is True for name in _FLAGS))
+    return RingManifest(version, rings, builders, *(value.get(name) is True for name in _FLAGS))
 
 
-def read_manifest(etc: Path, fs: Fs) -> Manifest | None:
+def read_manifest(etc: Path, fs: Fs) -> RingManifest | None:
     """Reads a directory's manifest, or returns None if there is none. Raises InvalidManifest or OSError."""
     path = etc / FILE_NAME
     data = fs.content(str(path))

@@ -15,20 +15,20 @@ from pathlib import Path
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.backfill import Voteless
-from objstore.cluster.health.drive_state import disk_fact
+from objstore.cluster.health.backfill import BackfillCounter
+from objstore.cluster.health.drive_state import inspect_drive
 from objstore.cluster.health.rules import (
-    CopiesFact,
-    DaemonFact,
-    DiskFact,
-    Facts,
+    ClusterSnapshot,
+    DaemonSnapshot,
+    DriveSnapshot,
+    MissingReplicas,
     OtherNodes,
-    ProcessFact,
-    ReplicationFact,
+    ProcessSnapshot,
+    ReplicationSnapshot,
     copies_missing,
 )
 from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
-from objstore.cluster.local.servers import ServerFile, glance, recon_directories
+from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.daemon import recon
@@ -36,9 +36,9 @@ from objstore.http.client.peer_identity import NEXT_STEP
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.concurrency.timed_calls import of_drives, within
+from objstore.runtime.concurrency.timed_calls import call_on_drives, call_with_timeout
 from objstore.runtime.disk import failed_drives
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
 DEADLINE_S = 1.5
 """Deadline for all nodes together, so that status returns within two seconds."""
@@ -56,8 +56,8 @@ Rings = Mapping[Path, Mapping[str, Ring]]
 class _NodeInspection:
     """The results of one node's thread, which are read after the thread has ended."""
 
-    disks: list[DiskFact] = field(default_factory=list)
-    replication: list[ReplicationFact] = field(default_factory=list)
+    disks: list[DriveSnapshot] = field(default_factory=list)
+    replication: list[ReplicationSnapshot] = field(default_factory=list)
     digests: dict[str, str] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
 
@@ -68,7 +68,7 @@ def gather(
     daemons: Iterable[Mapping[str, Any]],
     *,
     deadline_s: float = DEADLINE_S,
-) -> Facts:
+) -> ClusterSnapshot:
     """Returns a snapshot of the cluster. Blocks for the longer of `deadline_s` and PROBE_S at most.
 
     processes: The rows of the supervisor's response.
@@ -79,18 +79,18 @@ def gather(
     rows = list(processes)
     alive = {row.get("pid") for row in rows}
     process_facts = tuple(
-        ProcessFact(str(row.get("role")), str(row.get("node")), str(row.get("state"))) for row in rows
+        ProcessSnapshot(str(row.get("role")), str(row.get("node")), str(row.get("state"))) for row in rows
     )
-    daemon_facts = tuple(daemon_fact(row, alive) for row in daemons)
+    daemon_facts = tuple(daemon_snapshot(row, alive) for row in daemons)
     try:
-        servers = [server for server in glance(directory) if server.node != "-"]
+        servers = [server for server in scan_servers(directory) if server.node != "-"]
     except ConfigError as error:
-        return Facts(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
+        return ClusterSnapshot(process_facts, daemon_facts, unknown=(("", f"{directory.etc}: {error.problems[0]}"),))
     rings = load_rings(servers)
     inspections = _inspections(directory, servers, rings, DRIVE_SHARE * deadline_s)
     with ThreadPoolExecutor(1) as pool:
         probes = pool.submit(_wrong_servers, process_facts, servers, rings)
-        found = within(inspections, deadline_s)
+        found = call_with_timeout(inspections, deadline_s)
     wrong = probes.result()
     elsewhere = _remote_nodes(directory, set(inspections))
     disks = tuple(disk for each in found.values() for disk in each.disks)
@@ -98,7 +98,7 @@ def gather(
     unresponsive = [node for node in inspections if node not in found]
     lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
     node_at = {server.address: server.node for server in servers}
-    return Facts(
+    return ClusterSnapshot(
         process_facts,
         daemon_facts,
         disks,
@@ -130,7 +130,9 @@ def _inspections(
     }
 
 
-def _wrong_servers(processes: Iterable[ProcessFact], servers: Sequence[ServerFile], rings: Rings) -> dict[Address, str]:
+def _wrong_servers(
+    processes: Iterable[ProcessSnapshot], servers: Sequence[ServerFile], rings: Rings
+) -> dict[Address, str]:
     """Returns a message for each address in the rings that another server has taken. Running local servers are not
     probed."""
     ready = {(process.role, process.node) for process in processes if process.state == "ready"}
@@ -147,7 +149,7 @@ def _wrong_servers(processes: Iterable[ProcessFact], servers: Sequence[ServerFil
     except ConfigError:
         return {}
     found = wrong_servers(identity, addresses, PROBE_S)
-    return {address: f"{shown(address)}: {reason}; {NEXT_STEP}" for address, reason in found.items()}
+    return {address: f"{format_address(address)}: {reason}; {NEXT_STEP}" for address, reason in found.items()}
 
 
 def _remote_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
@@ -155,17 +157,17 @@ def _remote_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherN
     if not directory.members_file.exists():
         return OtherNodes()
     # Imported here, because loading the agent's code would take half of status's run time on a single machine.
-    from objstore.cluster.status.remote_nodes import of_other_nodes
+    from objstore.cluster.status.remote_nodes import remote_node_states
 
-    return of_other_nodes(directory, local)
+    return remote_node_states(directory, local)
 
 
-def daemon_fact(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonFact:
+def daemon_snapshot(row: Mapping[str, Any], alive: Iterable[object]) -> DaemonSnapshot:
     """Parses an entry of daemons.recon, which may lack fields if another release wrote it. `alive` has the running
     pids."""
     counts = row.get("counts")
     counts = counts if isinstance(counts, dict) else {}
-    return DaemonFact(
+    return DaemonSnapshot(
         str(row.get("node")),
         str(row.get("daemon")),
         str(row.get("state")),
@@ -189,25 +191,27 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
             found.unknown.append(f"{node}: {recon.recon_file(cache, kind)} cannot be read ({error.strerror})")
             continue
         if last is not None:
-            found.replication.append(ReplicationFact(node, kind, last))
+            found.replication.append(ReplicationSnapshot(node, kind, last))
     for swift_dir in sorted({server.swift_dir for server in files}):
         found.digests |= {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
     guards = inspecting_guards(files)
     failed, weights = failed_drives.read(cache), _weights(files, rings)
 
-    def look(path: Path, mount_check: bool) -> DiskFact:
-        fact = disk_fact(node, path, mount_check)
+    def look(path: Path, mount_check: bool) -> DriveSnapshot:
+        fact = inspect_drive(node, path, mount_check)
         if not fact.problem and (problem := drive_problem(guards, path.name)):
-            return DiskFact(node, path.name, f"refused: {problem}")
-        return replace(fact, voteless=Voteless(cache, SystemClock()).by_drive(files, rings, path.name)[path.name])
+            return DriveSnapshot(node, path.name, f"refused: {problem}")
+        return replace(
+            fact, voteless=BackfillCounter(cache, SystemClock()).by_drive(files, rings, path.name)[path.name]
+        )
 
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
         calls = {str(root / name): partial(look, root / name, mount_check) for name in weights if name not in failed}
-        facts = of_drives(calls, drive_deadline_s)
+        facts = call_on_drives(calls, drive_deadline_s)
         for name, weight in sorted(weights.items()):
             fact = facts.get(str(root / name))
             if name in failed:
-                fact = DiskFact(
+                fact = DriveSnapshot(
                     node, name, f"out of service ({failed[name]}); it returns automatically when it works again"
                 )
             if fact is None:
@@ -230,7 +234,7 @@ def _weights(files: Sequence[ServerFile], rings: Rings) -> dict[str, float]:
 
 
 def _lost(
-    processes: Sequence[ProcessFact], servers: Sequence[ServerFile], disks: Iterable[DiskFact]
+    processes: Sequence[ProcessSnapshot], servers: Sequence[ServerFile], disks: Iterable[DriveSnapshot]
 ) -> frozenset[tuple[Address, str]]:
     """Returns the unavailable replicas, in the form of ClusterSnapshot.lost."""
     ready = {(process.role, process.node) for process in processes if process.state == "ready"}
@@ -241,7 +245,7 @@ def _lost(
     }
 
 
-def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]) -> Iterator[CopiesFact]:
+def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]) -> Iterator[MissingReplicas]:
     """Yields a count for each ring that has unavailable replicas.
 
     `lost` has the form of ClusterSnapshot.lost, and may combine the values of several machines.
@@ -255,7 +259,7 @@ def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]
         }
         short = copies_missing(ring, unavailable)
         if short:
-            yield CopiesFact(name, len(ring.rows), dict(short))
+            yield MissingReplicas(name, len(ring.rows), dict(short))
 
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:

@@ -10,16 +10,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import Reason
-from objstore.cluster.local.servers import ServerFile, glance
+from objstore.cluster.health.rules import HealthProblem
+from objstore.cluster.local.servers import ServerFile, scan_servers
 from objstore.cluster.status.collect import load_rings
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
-from objstore.runtime.concurrency.timed_calls import within
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY, STRONG
 
-ASK_S = 0.4
+PROBE_TIMEOUT_S = 0.4
 """The share of status's two seconds that these queries may take."""
 _AT_ONCE = 32
 _NAMED_AT_MOST = 5
@@ -30,13 +30,13 @@ _MEANINGS = {
 }
 
 
-def consistency(directory: ClusterDirectory, reasons: Iterable[Reason]) -> list[str]:
+def consistency(directory: ClusterDirectory, reasons: Iterable[HealthProblem]) -> list[str]:
     """Returns the lines that sentences() produces for a directory. Blocks for PROBE_TIMEOUT_S at most.
 
     The list is empty if the configuration cannot be read, which status reports as a separate problem.
     """
     try:
-        servers = glance(directory)
+        servers = scan_servers(directory)
         chosen, by_policy = _chosen(servers)
     except ConfigError:
         return []
@@ -45,7 +45,7 @@ def consistency(directory: ClusterDirectory, reasons: Iterable[Reason]) -> list[
 
 
 def sentences(
-    chosen: str, by_policy: Mapping[str, str], unaware: Sequence[Address], reasons: Iterable[Reason]
+    chosen: str, by_policy: Mapping[str, str], unaware: Sequence[Address], reasons: Iterable[HealthProblem]
 ) -> list[str]:
     """Returns the lines to display, beginning with the configured consistency. This function does no I/O.
 
@@ -58,7 +58,7 @@ def sentences(
         return found
     if unaware:
         more = f" and {len(unaware) - _NAMED_AT_MOST} more" if len(unaware) > _NAMED_AT_MOST else ""
-        named = ", ".join(map(shown, unaware[:_NAMED_AT_MOST]))
+        named = ", ".join(map(format_address, unaware[:_NAMED_AT_MOST]))
         found.append(f"not guaranteed yet for replicas on servers of Swift or of an earlier release: {named}{more}")
     if any(reason.what in ("ring", "votes") for reason in reasons):
         found.append("after rings are copied by hand, not guaranteed until all nodes have them and are in sync")
@@ -86,15 +86,18 @@ def _unsupporting_servers(servers: Sequence[ServerFile]) -> list[Address]:
     if not others:
         return []
     # Imported here, because it loads the agents' TLS channel.
-    from objstore.cluster.rebalance.foreign_nodes import ask_server
+    from objstore.cluster.rebalance.foreign_nodes import query_server
 
     found: list[Address] = []
 
     def visit(group: Sequence[Address]) -> None:
         for address in group:
-            response = ask_server(address, "OPTIONS /", ASK_S)
+            response = query_server(address, "OPTIONS /", PROBE_TIMEOUT_S)
             if response is not None and response.headers.get(CONSISTENCY) != STRONG:
                 found.append(address)
 
-    within({str(start): partial(visit, others[start::_AT_ONCE]) for start in range(len(others[:_AT_ONCE]))}, ASK_S)
+    call_with_timeout(
+        {str(start): partial(visit, others[start::_AT_ONCE]) for start in range(len(others[:_AT_ONCE]))},
+        PROBE_TIMEOUT_S,
+    )
     return sorted(found)

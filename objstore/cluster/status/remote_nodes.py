@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from objstore.cluster.agent.client import connect, is_of_several
+from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import OtherNodes
-from objstore.cluster.state.node_state import ClusterFacts
+from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.trust.channel import ChannelError
 from objstore.core.errors import DomainError
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
-ASK_S = 0.4
+REQUEST_TIMEOUT_S = 0.4
 """The share of status's two seconds that this request may take. The agent is local and responds from memory."""
-SILENT_S = 25.0
+UNRESPONSIVE_S = 25.0
 """A node, including the coordinator, is reported once it has been unresponsive for this long, which is three rounds."""
 
 
-def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
+def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> OtherNodes:
     """Returns the state of the nodes that are not in `local`. Errors are not raised, but reported in the result."""
-    if not is_of_several(directory):
+    if not is_multi_node(directory):
         return OtherNodes()
     try:
         client = connect(directory)
-        facts = client.local_facts(ASK_S)
+        facts = client.local_view(REQUEST_TIMEOUT_S)
     except ChannelError as error:
         return OtherNodes(
             unknown=(("", f"the state of other nodes is unknown, because the local agent does not respond: {error}"),)
@@ -32,22 +32,24 @@ def of_other_nodes(directory: ClusterDirectory, local: Collection[str]) -> Other
     except DomainError as error:
         return OtherNodes(unknown=(("", f"the state of other nodes is unknown: {error}"),))
     responsive = [
-        node for node in facts.nodes if node.name not in local and node.age_s is not None and node.age_s <= SILENT_S
+        node
+        for node in facts.nodes
+        if node.name not in local and node.age_s is not None and node.age_s <= UNRESPONSIVE_S
     ]
     digests = {node.name: node.rings.digests for node in responsive}
     voteless = {node.name: node.voteless for node in responsive}
     coordinator = client.members.holding
-    where = f"{facts.holder} ({shown((coordinator.ip, coordinator.agent_port))})"
+    where = f"{facts.holder} ({format_address((coordinator.ip, coordinator.agent_port))})"
     return OtherNodes(digests, tuple(_unknown(facts, where)), voteless)
 
 
-def _unknown(facts: ClusterFacts, where: str) -> Iterator[tuple[str, str]]:
+def _unknown(facts: ClusterView, where: str) -> Iterator[tuple[str, str]]:
     if not facts.nodes:
         yield (
             facts.holder,
             f"the state of other nodes is unknown, because the ring coordinator, {where}, has not reported yet",
         )
-    elif facts.age_s > SILENT_S:
+    elif facts.age_s > UNRESPONSIVE_S:
         yield (
             facts.holder,
             (
@@ -60,7 +62,7 @@ def _unknown(facts: ClusterFacts, where: str) -> Iterator[tuple[str, str]]:
         if node.problem:
             since = "" if node.age_s is None else f" (last response {node.age_s:.0f} s ago)"
             yield node.name, f"{node.problem}{since}"
-        elif node.age_s is None or node.age_s > SILENT_S:
+        elif node.age_s is None or node.age_s > UNRESPONSIVE_S:
             yield node.name, f"{node.name}: its agent does not respond"
     for text in facts.foreign:
         yield facts.holder, text

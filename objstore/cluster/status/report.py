@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import Facts, Reason, Verdict, reasons, verdict
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, overall_health, reasons
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency
@@ -29,12 +29,12 @@ class Status:
 
     supervisor: control.Message
     daemons: list[dict[str, Any]]
-    facts: Facts
-    reasons: list[Reason]
+    facts: ClusterSnapshot
+    reasons: list[HealthProblem]
 
     @property
-    def verdict(self) -> Verdict:
-        return verdict(self.reasons)
+    def verdict(self) -> ClusterHealth:
+        return overall_health(self.reasons)
 
     def to_json(self) -> dict[str, Any]:
         """Returns the status as JSON values."""

@@ -8,12 +8,12 @@ import time
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from objstore.cluster.trust.channel import ChannelError, answer_on
+from objstore.cluster.trust.channel import ChannelError, read_response
 from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import ClusterIdentity, ProbeResponse
 from objstore.http.protocol.head import HeadError, head_bytes
-from objstore.runtime.concurrency.timed_calls import within
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
+from objstore.runtime.net.listen import Address, format_address
 
 _AT_ONCE = 32
 _RESPONSE_BYTES_MAX = 1 << 16
@@ -35,16 +35,21 @@ def wrong_servers(identity: ClusterIdentity, addresses: Collection[Address], tim
                 found[address] = reason
 
     starts = range(min(_AT_ONCE, len(ordered)))
-    within({start: partial(visit, ordered[start::_AT_ONCE]) for start in starts}, timeout_s)
+    call_with_timeout({start: partial(visit, ordered[start::_AT_ONCE]) for start in starts}, timeout_s)
     return dict(sorted(found.copy().items()))
 
 
 def _send(identity: ClusterIdentity, address: Address, deadline_s: float, method: str, path: str) -> ProbeResponse:
-    headers = [("Host", shown(address)), ("Connection", "close"), ("Content-Length", "0"), identity.header(address)]
+    headers = [
+        ("Host", format_address(address)),
+        ("Connection", "close"),
+        ("Content-Length", "0"),
+        identity.header(address),
+    ]
     try:
         with socket.create_connection(address, max(0.001, deadline_s - time.monotonic())) as sock:
             sock.sendall(head_bytes(f"{method} {path} HTTP/1.1", headers))
-            response = answer_on(sock, shown(address), deadline_s, _RESPONSE_BYTES_MAX)
+            response = read_response(sock, format_address(address), deadline_s, _RESPONSE_BYTES_MAX)
     except (OSError, ChannelError, HeadError) as error:
         raise PeerError(str(error)) from None
     return ProbeResponse(response.status, response.headers, response.body)

@@ -16,9 +16,9 @@ from dataclasses import dataclass, field
 from objstore.cluster.trust.certificate import client_context, is_pinned
 from objstore.core.errors import DomainError
 from objstore.http.protocol.head import RESPONSE_LIMITS, HeadError, HeadScanner, head_bytes, parse_response
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
-ANSWER_MAX = 1 << 20
+RESPONSE_BYTES_MAX = 1 << 20
 _CHUNK_BYTES = 65536
 
 
@@ -31,7 +31,7 @@ class WrongCertificate(ChannelError):
 
 
 @dataclass(frozen=True, slots=True)
-class Peer:
+class AgentPeer:
     """The address of an agent and the fingerprint of its certificate."""
 
     ip: str
@@ -39,11 +39,11 @@ class Peer:
     fingerprint: str
 
     def __str__(self) -> str:
-        return shown((self.ip, self.port))
+        return format_address((self.ip, self.port))
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class AgentResponse:
     """A response from an agent. `local_ip` is the local address of the connection."""
 
     status: int
@@ -53,15 +53,15 @@ class Answer:
 
 
 def exchange(
-    peer: Peer,
+    peer: AgentPeer,
     method: str,
     target: str,
     headers: Mapping[str, str],
     body: bytes,
     *,
     timeout_s: float,
-    answer_max: int = ANSWER_MAX,
-) -> Answer:
+    answer_max: int = RESPONSE_BYTES_MAX,
+) -> AgentResponse:
     """Sends one request and returns the response, whose body may have `answer_max` bytes. Raises ChannelError."""
     deadline = time.monotonic() + timeout_s
     try:
@@ -74,7 +74,7 @@ def exchange(
                     )
                 head = [("Host", str(peer)), ("Connection", "close"), ("Content-Length", str(len(body)))]
                 _send(secure, head_bytes(f"{method} {target} HTTP/1.1", [*head, *headers.items()]) + body, deadline)
-                return answer_on(secure, peer, deadline, answer_max)
+                return read_response(secure, peer, deadline, answer_max)
     except TimeoutError:
         raise ChannelError(f"{peer}: no response within {timeout_s:g} s") from None
     except ssl.SSLError as error:
@@ -96,7 +96,7 @@ def _send(secure: ssl.SSLSocket, data: bytes, deadline: float) -> None:
         return
 
 
-def answer_on(sock: socket.socket, peer: object, deadline: float, most: int) -> Answer:
+def read_response(sock: socket.socket, peer: object, deadline: float, most: int) -> AgentResponse:
     """Reads the response to a request that has been sent.
 
     peer: The name of the peer in error messages.
@@ -118,7 +118,7 @@ def answer_on(sock: socket.socket, peer: object, deadline: float, most: int) -> 
     while size < head.length:
         pieces.append(_received(sock, peer, deadline))
         size += len(pieces[-1])
-    return Answer(head.status, b"".join(pieces)[: head.length], str(sock.getsockname()[0]), head.headers)
+    return AgentResponse(head.status, b"".join(pieces)[: head.length], str(sock.getsockname()[0]), head.headers)
 
 
 def _received(sock: socket.socket, peer: object, deadline: float) -> bytes:

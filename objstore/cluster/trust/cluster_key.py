@@ -24,7 +24,7 @@ from enum import IntEnum
 from pathlib import Path
 
 from objstore.core.errors import DomainError
-from objstore.core.text_files import NotThisText, decoded
+from objstore.core.text_files import TextEncodingError, decoded
 from objstore.runtime.disk.fs import Fs
 
 KEY_FILE = "cluster.key"
@@ -45,15 +45,15 @@ class KeyRefused(DomainError):
     """A new key was not adopted."""
 
 
-class Phase(IntEnum):
+class RotationPhase(IntEnum):
     ANNOUNCED = 1
     REPLACED = 2
     SETTLED = 3
 
 
-KeyStamp = tuple[int, int]
+KeyVersion = tuple[int, int]
 """The (generation, phase) of a key. A later state compares greater."""
-OLDEST: KeyStamp = (0, Phase.SETTLED)
+OLDEST: KeyVersion = (0, RotationPhase.SETTLED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,11 +62,11 @@ class ClusterKey:
 
     signing: bytes = field(repr=False)
     generation: int = 0
-    phase: Phase = Phase.SETTLED
+    phase: RotationPhase = RotationPhase.SETTLED
     other: bytes | None = field(default=None, repr=False)
 
     @property
-    def stamp(self) -> KeyStamp:
+    def stamp(self) -> KeyVersion:
         return self.generation, self.phase
 
     @property
@@ -75,14 +75,14 @@ class ClusterKey:
 
     def announcing(self, key: bytes, generation: int) -> ClusterKey:
         """Returns the first state of a rotation to a new key."""
-        assert self.phase is Phase.SETTLED and generation > self.generation
-        return ClusterKey(self.signing, generation, Phase.ANNOUNCED, key)
+        assert self.phase is RotationPhase.SETTLED and generation > self.generation
+        return ClusterKey(self.signing, generation, RotationPhase.ANNOUNCED, key)
 
     def following(self) -> ClusterKey:
         """Returns the state that follows once every member has confirmed this one."""
-        if self.phase is Phase.ANNOUNCED:
+        if self.phase is RotationPhase.ANNOUNCED:
             assert self.other is not None
-            return ClusterKey(self.other, self.generation, Phase.REPLACED, self.signing)
+            return ClusterKey(self.other, self.generation, RotationPhase.REPLACED, self.signing)
         return ClusterKey(self.signing, self.generation)
 
     def text(self) -> str:
@@ -102,7 +102,7 @@ def parse(text: str, where: str) -> ClusterKey:
     return ClusterKey(
         bytes.fromhex(signing),
         int(generation or 0),
-        Phase[phase.upper()] if phase else Phase.SETTLED,
+        RotationPhase[phase.upper()] if phase else RotationPhase.SETTLED,
         bytes.fromhex(other) if other else None,
     )
 
@@ -116,7 +116,7 @@ def new_key() -> bytes:
     return secrets.token_bytes(KEY_BYTES)
 
 
-class KeyRing:
+class ClusterKeyStore:
     """The cluster key of a directory, shared by the threads of one process. The constructor raises KeyFileError."""
 
     def __init__(self, etc: Path, fs: Fs) -> None:
@@ -127,7 +127,7 @@ class KeyRing:
             self._current = parse(decoded(self._path.read_bytes()), str(self._path))
         except OSError as error:
             raise KeyFileError(f"{self._path}: cannot be read ({error.strerror})") from None
-        except NotThisText as error:
+        except TextEncodingError as error:
             raise KeyFileError(f"{self._path}: {error}, or copy it from another node") from None
 
     @property

@@ -11,13 +11,13 @@ from typing import Any
 from objstore.admin.reports.cluster_report import cluster_report
 from objstore.admin.reports.request_history import STEP, cluster_day
 from objstore.admin.reports.ring_report import ring_status, shares, steps_text
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import ask_supervisor
-from objstore.cluster.agent.client import is_of_several
+from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.status.report import status_json
 from objstore.cluster.strict_json import BadFields
 from objstore.config.errors import ConfigError
-from objstore.console.api.request import Asked, Refused
+from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.api.users import has_users
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
@@ -25,42 +25,42 @@ from objstore.http.telemetry.request_history import MINUTES
 from objstore.runtime.process import control
 
 
-def status(asked: Asked) -> Mapping[str, Any]:
+def status(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the status of all nodes. Raises ConsoleRefused if the cluster in the directory is not running."""
     try:
         found = cluster_report(asked.directory)
     except control.NotRunning as error:
-        raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
+        raise ConsoleRefused(HTTPStatus.SERVICE_UNAVAILABLE, str(error)) from None
     steps = ""
     # The health problems already include errors in the rings and files.
     with contextlib.suppress(DomainError, ConfigError, OSError):
-        steps = steps_text(Rings(asked.directory))
+        steps = steps_text(RingAdmin(asked.directory))
     leaving = {(node["name"], drive["name"]): drive["leaving"] for node in found["nodes"] for drive in node["drives"]}
     moving = {"partitions": sum(leaving.values()), "left_s": asked.pace.left_s(leaving), "steps": steps}
     return {
         "directory": str(asked.directory.root),
         "has_users": has_users(asked),
-        "takes_nodes": is_of_several(asked.directory),
+        "takes_nodes": is_multi_node(asked.directory),
         "moving": moving,
         **found,
     }
 
 
-def rings(asked: Asked) -> Mapping[str, Any]:
+def rings(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the data of `objstore ring status`, and each drive's share of the partitions."""
-    known = Rings(asked.directory)
+    known = RingAdmin(asked.directory)
     found = ring_status(known)
     for ring in found["rings"]:
         ring["shares"] = [asdict(share) for share in shares(known.rings[ring["ring"]], known.nodes)]
     return found
 
 
-def processes(asked: Asked) -> Mapping[str, Any]:
+def processes(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the output of `objstore status DIR --json` for the console's own directory."""
     return status_json(asked.directory, ask_supervisor(asked.directory, {"do": "status"}))
 
 
-def requests(asked: Asked) -> Mapping[str, Any]:
+def requests(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the request statistics of all proxies for the last 24 hours. The last path segment is the interval in
     minutes."""
     step = int(asked.name) if asked.name.isascii() and asked.name.isdigit() else STEP if not asked.name else 0

@@ -13,22 +13,22 @@ from typing import Any
 from objstore.admin import drive_changes
 from objstore.admin.drive_changes import ACTIONS, WEIGHT_MAX, ChangeRequest
 from objstore.admin.planned import LocalChange
-from objstore.admin.rings import Rings
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.rebalance.changes import address_to_json
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.console.api.request import Asked
+from objstore.console.api.request import AdminRequest
 
 _NAME_MAX = 255
 _BYTES_PER_S = 50e6
 """The assumed copy rate of a drive that also serves clients, the same as in `objstore drive`."""
 
 
-def plan(asked: Asked) -> Mapping[str, Any]:
+def plan(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the plan for a change without applying it."""
     change = _change(asked)
     rings, planned = change.rings, change.plan()
     found = planned.plan
-    command, action, *rest = drive_changes.words_of(change.wanted.change)
+    command, action, *rest = drive_changes.command_words(change.wanted.change)
     return {
         "version": found.version,
         "refusals": found.refusals,
@@ -45,7 +45,7 @@ def plan(asked: Asked) -> Mapping[str, Any]:
     }
 
 
-def apply(asked: Asked) -> Mapping[str, Any]:
+def apply(asked: AdminRequest) -> Mapping[str, Any]:
     """Applies a change. `version` is that of the plan shown to the user. Raises VersionConflict if the rings have
     changed since."""
     version, change = asked.fields().number("version"), _change(asked)
@@ -53,10 +53,10 @@ def apply(asked: Asked) -> Mapping[str, Any]:
     return {"version": change.apply(version)}
 
 
-def _change(request: Asked) -> LocalChange:
+def _change(request: AdminRequest) -> LocalChange:
     """Parses the change. Raises BadFields and the errors of drive_changes.wanted()."""
-    rings = Rings(request.directory)
-    return LocalChange(rings, drive_changes.wanted(rings, _request(request.fields())), request.author)
+    rings = RingAdmin(request.directory)
+    return LocalChange(rings, drive_changes.resolve_change(rings, _request(request.fields())), request.author)
 
 
 def _request(fields: Fields) -> ChangeRequest:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from objstore.admin.nodes import Nodes
+from objstore.admin.nodes import LocalNodes
 from objstore.cluster.strict_json import BadFields
-from objstore.console.api.request import Asked
+from objstore.console.api.request import AdminRequest
 
 
-def hold_or_start(asked: Asked) -> Mapping[str, Any]:
+def stop_or_start(asked: AdminRequest) -> Mapping[str, Any]:
     """Stops or starts a node of the console's own directory. `action` is stop or start, and `is_killed` stops with
     SIGKILL."""
     fields = asked.fields()
@@ -24,28 +24,28 @@ def hold_or_start(asked: Asked) -> Mapping[str, Any]:
     return {}
 
 
-def make_token(asked: Asked) -> Mapping[str, str]:
+def create_token(asked: AdminRequest) -> Mapping[str, str]:
     """Returns a single-use join token that is valid for an hour, and the `command` to run on the new machine."""
     made = _nodes(asked).new_token()
     command = f"objstore join {made.holder} --token {made.token} --zone ZONE --drives PATH ..."
     return {"command": command, "token": made.token, "holder": made.holder}
 
 
-def take_over(asked: Asked) -> Mapping[str, str]:
+def take_over(asked: AdminRequest) -> Mapping[str, str]:
     """Makes the console's node the ring coordinator. `is_lost` declares the previous coordinator permanently lost."""
     return {"text": _nodes(asked).take_over(is_lost=asked.fields().truth("is_lost"))}
 
 
-def rotate_key(asked: Asked) -> Mapping[str, str]:
+def rotate_key(asked: AdminRequest) -> Mapping[str, str]:
     """Replaces the cluster key on all nodes."""
     return {"text": _nodes(asked).rotate_key()}
 
 
-def pause(asked: Asked) -> Mapping[str, Any]:
+def pause(asked: AdminRequest) -> Mapping[str, Any]:
     """Pauses or resumes automatic steps, according to `is_paused`."""
     _nodes(asked).pause(is_paused=asked.fields().truth("is_paused"))
     return {}
 
 
-def _nodes(request: Asked) -> Nodes:
-    return Nodes(request.directory, request.author)
+def _nodes(request: AdminRequest) -> LocalNodes:
+    return LocalNodes(request.directory, request.author)

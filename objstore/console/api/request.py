@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.admin.reports.moves import Pace
+from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import Fields
 
 
-class Refused(Exception):
+class ConsoleRefused(Exception):
     """The request is refused with this status. The message gives the reason."""
 
     def __init__(self, status: int, text: str) -> None:
@@ -18,7 +18,7 @@ class Refused(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class AdminRequest:
     """An authenticated administrative request.
 
     author: The name of the administrator.
@@ -28,7 +28,7 @@ class Asked:
 
     directory: ClusterDirectory
     author: str
-    pace: Pace
+    pace: MoveRateEstimator
     name: str = ""
     body: bytes = b""
 

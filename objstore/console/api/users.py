@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from objstore.admin.section_file import SectionFile
-from objstore.admin.users.operations import Users, access_key_facts, new_key
+from objstore.admin.users.operations import LocalUsers, access_key_to_json, new_key
 from objstore.admin.users.user_file import TEMPAUTH, NewUser, UserError, parse_name
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.console.api.request import Asked, Refused
+from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.http.status import HTTPStatus
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
 from objstore.runtime.disk.fs import Fs
@@ -23,44 +23,44 @@ _NAME_MAX = 512
 _GROUPS_MAX = 100
 
 
-def has_users(asked: Asked) -> bool:
+def has_users(asked: AdminRequest) -> bool:
     """Returns whether the cluster manages its own users, instead of using LDAP or Keystone."""
     return SectionFile.of_filter(asked.directory.proxy_conf, TEMPAUTH, Fs()) is not None
 
 
-def listed(asked: Asked) -> Mapping[str, Any]:
+def list_users(asked: AdminRequest) -> Mapping[str, Any]:
     users = _users(asked)
     named = sorted((user.identity, list(user.groups)) for user in users.all())
     return {
         "users": [{"user": name, "groups": groups} for name, groups in named],
-        "access_keys": [access_key_facts(pair) for pair in users.access_keys()],
+        "access_keys": [access_key_to_json(pair) for pair in users.access_keys()],
     }
 
 
-def make(asked: Asked) -> Mapping[str, Any]:
+def create_user(asked: AdminRequest) -> Mapping[str, Any]:
     fields = asked.fields()
     user = NewUser(*parse_name(fields.text("user", _NAME_MAX)), _key(fields), _groups(fields))
     return {"key": user.key, "notes": _users(asked).add(user)}
 
 
-def change_groups(asked: Asked) -> Mapping[str, Any]:
+def change_groups(asked: AdminRequest) -> Mapping[str, Any]:
     groups = _groups(asked.fields())
     if RESELLER_ADMIN not in groups:
         _check_other(asked)
     return {"notes": _users(asked).change_groups(*parse_name(asked.name), groups)}
 
 
-def change_key(asked: Asked) -> Mapping[str, Any]:
+def change_key(asked: AdminRequest) -> Mapping[str, Any]:
     key = _key(asked.fields()) if asked.body else new_key()
     return {"key": key, "notes": _users(asked).change_key(*parse_name(asked.name), key)}
 
 
-def remove(asked: Asked) -> Mapping[str, Any]:
+def remove(asked: AdminRequest) -> Mapping[str, Any]:
     _check_other(asked)
     return {"notes": _users(asked).remove(*parse_name(asked.name))}
 
 
-def make_access_key(asked: Asked) -> Mapping[str, Any]:
+def create_access_key(asked: AdminRequest) -> Mapping[str, Any]:
     fields = asked.fields()
     until_s = fields.number("expires", int(time.time())) if fields.plain().get("expires") is not None else None
     identity = ":".join(parse_name(fields.text("user", _NAME_MAX)))
@@ -68,29 +68,29 @@ def make_access_key(asked: Asked) -> Mapping[str, Any]:
         pair, notes = _users(asked).add_access_key(identity, until_s, fields.text("name"))
     except ValueError as error:
         raise BadFields(f"name: {error}") from None
-    return {**access_key_facts(pair), "secret": pair.secret, "notes": notes}
+    return {**access_key_to_json(pair), "secret": pair.secret, "notes": notes}
 
 
-def revoke_access_key(asked: Asked) -> Mapping[str, Any]:
+def revoke_access_key(asked: AdminRequest) -> Mapping[str, Any]:
     return {"notes": _users(asked).revoke_access_key(asked.name)}
 
 
-def push(asked: Asked) -> Mapping[str, Any]:
+def push(asked: AdminRequest) -> Mapping[str, Any]:
     return {"notes": _users(asked).push(*parse_name(asked.fields().text("user", _NAME_MAX)))}
 
 
-def rotate_tokens(asked: Asked) -> Mapping[str, Any]:
+def rotate_tokens(asked: AdminRequest) -> Mapping[str, Any]:
     return {"notes": _users(asked).rotate_tokens(drop_old=asked.fields().truth("drop_old"))}
 
 
-def _users(request: Asked) -> Users:
-    return Users(request.directory, request.author)
+def _users(request: AdminRequest) -> LocalUsers:
+    return LocalUsers(request.directory, request.author)
 
 
-def _check_other(request: Asked) -> None:
+def _check_other(request: AdminRequest) -> None:
     """Prevents administrators from removing their own administrative rights, which they could not restore."""
     if request.name == request.author:
-        raise Refused(
+        raise ConsoleRefused(
             HTTPStatus.CONFLICT, f"you are logged in as {request.name}; ask another administrator to make this change"
         )
 

@@ -37,7 +37,7 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
         return plain(HTTPStatus.CONFLICT, "The container has another storage policy", headers)
     if result.is_stale and not is_final(request.header):
         return plain(HTTPStatus.CONFLICT, "The container has a newer DELETE timestamp", headers)
-    broker.settle_sync_link()
+    broker.update_sync_link()
     response = plain(HTTPStatus.CREATED if result.is_created else HTTPStatus.ACCEPTED, headers=headers)
     return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
 
@@ -46,7 +46,7 @@ def post(service: ContainerService, request: Request) -> Response:
     path = request.backend_path(4, 4)
     timestamp = request.timestamp()
     if request.header(CLOSED[0]) is None:  # Closing a container is part of deleting it, which frees space.
-        service.node.check_room(path)
+        service.node.check_free_space(path)
     put_timestamp = None if keeps_timestamp(request.header) else timestamp
     broker = service.broker(path)
     items = service.metadata_of(request, timestamp)
@@ -56,7 +56,7 @@ def post(service: ContainerService, request: Request) -> Response:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     if before.is_deleted:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
-    broker.settle_sync_link()
+    broker.update_sync_link()
     return plain(HTTPStatus.NO_CONTENT, headers=later_headers(timestamp, before, items))
 
 
@@ -75,7 +75,7 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
         return plain(
             HTTPStatus.CONFLICT, "The container has a newer PUT timestamp", later_headers(timestamp, result.info)
         )
-    broker.settle_sync_link()
+    broker.update_sync_link()
     response = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)
     return _reported(request, response, service.report_to_account(request, path, nodes, broker, result.info))
 

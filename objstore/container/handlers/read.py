@@ -13,7 +13,7 @@ from objstore.core.errors import Corrupt, NotFound
 from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
-from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerInfo, ContainerState
+from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState
 from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
@@ -80,13 +80,13 @@ def get(service: ContainerService, request: Request) -> Response:
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 
 
-def missing(info: ContainerInfo | None, more: Mapping[str, str] = {}) -> Response:
+def missing(info: ContainerStat | None, more: Mapping[str, str] = {}) -> Response:
     """Returns the 404 for a deleted container, with its timestamps, or for one without a database if `info` is None."""
     headers = NO_DATABASE.headers() if info is None else backend_headers(info)
     return plain(HTTPStatus.NOT_FOUND, "No such container", {**headers, **more})
 
 
-def backend_headers(info: ContainerInfo) -> dict[str, str]:
+def backend_headers(info: ContainerStat) -> dict[str, str]:
     """Returns the headers of every response about a container that exists or has existed."""
     return History(
         _internal(info.created_at),

@@ -21,7 +21,7 @@ from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.runtime.concurrency.time_slice import each_of, json_of
+from objstore.runtime.concurrency.time_slice import yielding_json_loads, yielding_map
 from objstore.wire import container_update
 from objstore.wire.container_update import Redirect
 
@@ -42,9 +42,9 @@ def update(service: ContainerService, request: Request) -> Response:
     path = request.backend_path(4, 4)
     timestamp = request.timestamp()
     index = service.row_policy(request)
-    rows = each_of(lambda item: object_row_of(item, index), json_list(request))
+    rows = yielding_map(lambda item: object_row_of(item, index), json_list(request))
     broker = service.broker(path)
-    service.node.check_room_for(broker.database)
+    service.node.check_free_space_for(broker.database)
     if not _added(service, request, path, broker, timestamp, lambda: broker.add_many(rows)):
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     return plain(HTTPStatus.ACCEPTED)
@@ -58,7 +58,7 @@ def json_list(request: Request) -> list[Any]:
     if len(body) > UPDATE_BYTES_MAX:
         raise BodyTooLarge(UPDATE_BYTES_MAX)
     try:
-        found = json_of(body)
+        found = yielding_json_loads(body)
     except (ValueError, RecursionError) as error:
         raise BadRequest(f"Invalid JSON: {error}") from None
     if not isinstance(found, list):
@@ -80,7 +80,7 @@ def _store(service: ContainerService, request: Request, path: BackendPath, statu
     times = _internal(change.content_type_timestamp), _internal(change.meta_timestamp)
     broker = service.broker(path)
     if not change.is_delete:
-        service.node.check_room_for(broker.database)
+        service.node.check_free_space_for(broker.database)
     redirect = _redirect(request, row.name, broker)
     if redirect is not None:
         return redirect

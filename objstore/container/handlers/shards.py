@@ -24,7 +24,7 @@ def shard_ranges(
     request: Request, broker: ContainerBroker, state: ContainerState, selection: Selection, headers: dict[str, str]
 ) -> Response:
     """Returns a 200 with the requested shard ranges."""
-    reply = shard_range.Answer.to(request.header, state.sharding)
+    reply = shard_range.RangeFormat.to(request.header, state.sharding)
     found = _selected(request, broker, selection, reply.is_unfiltered)
     headers |= reply.headers()
     headers["content-type"] = JSON

@@ -5,13 +5,13 @@ from __future__ import annotations
 import logging
 
 from objstore.config.settings import reads
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.daemon.database_auditor import ContainerAuditorSettings, DatabaseAuditor
 from objstore.db.container.broker import KIND
 from objstore.db.database import Databases
 
 
 @reads(ContainerAuditorSettings)
-def factory(surroundings: Surroundings[ContainerAuditorSettings]) -> DatabaseAuditor:
+def factory(surroundings: DaemonContext[ContainerAuditorSettings]) -> DatabaseAuditor:
     logger = logging.getLogger(f"objstore.{surroundings.name}")
     return DatabaseAuditor(surroundings.name, Databases(KIND, logger), surroundings.devices, logger)

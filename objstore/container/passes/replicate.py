@@ -18,7 +18,7 @@ from objstore.config.settings import reads
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import InvalidTimestamp
 from objstore.core.hashing import HashSecrets
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.db.container import misplaced, shards
 from objstore.db.container.broker import KIND, ContainerBroker, read_info
 from objstore.db.database import Database
@@ -38,7 +38,7 @@ BATCHES_MAX = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Containers:
+class ContainerReplicationHooks:
     """The replicator's hooks for container databases."""
 
     secrets: HashSecrets
@@ -86,9 +86,9 @@ class Containers:
 
     def settle(self, database: Database) -> None:
         """Updates the directory of synced containers to match the current metadata."""
-        ContainerBroker(database).settle_sync_link()
+        ContainerBroker(database).update_sync_link()
 
-    def _entries(self, found: misplaced.Found) -> dict[str, list[ObjectRow]]:
+    def _entries(self, found: misplaced.MisplacedRows) -> dict[str, list[ObjectRow]]:
         queues: dict[str, list[ObjectRow]] = {}
         for row in found.rows:
             try:
@@ -112,10 +112,12 @@ class Containers:
 
 
 @reads(ContainerReplicatorSettings)
-def factory(surroundings: Surroundings[ContainerReplicatorSettings]) -> DatabaseReplicator:
+def factory(surroundings: DaemonContext[ContainerReplicatorSettings]) -> DatabaseReplicator:
     secrets, clock = surroundings.cluster.secrets, surroundings.clock
     timeouts = Timeouts(surroundings.settings.conn_timeout, surroundings.settings.node_timeout)
     calls = NodeClient("container-replicator", timeouts, unresponsive=UnresponsiveServers())
     return make_replicator(
-        surroundings, KIND, lambda ring: Containers(secrets, ring, clock, ShardUpkeep(calls, ring, secrets, clock))
+        surroundings,
+        KIND,
+        lambda ring: ContainerReplicationHooks(secrets, ring, clock, ShardUpkeep(calls, ring, secrets, clock)),
     )

@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from email.utils import parsedate
 from enum import Enum
 
-OF_WRITES = ("if-match", "if-none-match", "if-unmodified-since")
+WRITE_CONDITIONS = ("if-match", "if-none-match", "if-unmodified-since")
 """The preconditions that apply to writes. The others concern responses with a body (RFC 9110, section 13.1)."""
 
 
-class Verdict(Enum):
+class PreconditionResult(Enum):
     PROCEED = "proceed"
     NOT_MODIFIED = "not modified"
     """The client's copy is current. This applies only to GET and HEAD."""
@@ -55,21 +55,21 @@ class Conditions:
             None if unmodified is None else parse_http_date(unmodified),
         )
 
-    def verdict(self, etag: str | None, modified_s: int | None) -> Verdict:
+    def verdict(self, etag: str | None, modified_s: int | None) -> PreconditionResult:
         """Evaluates the conditions for a GET or HEAD.
 
         etag: The stored tag without quotes, or None if nothing is stored.
         modified_s: The time in Last-Modified, or None if nothing is stored.
         """
         if self.match is not None and not _lists(self.match, etag):
-            return Verdict.FAILED
+            return PreconditionResult.FAILED
         if modified_s is not None and self.unmodified_since_s is not None and modified_s > self.unmodified_since_s:
-            return Verdict.FAILED
+            return PreconditionResult.FAILED
         if self.none_match is not None:
-            return Verdict.NOT_MODIFIED if _lists(self.none_match, etag) else Verdict.PROCEED
+            return PreconditionResult.NOT_MODIFIED if _lists(self.none_match, etag) else PreconditionResult.PROCEED
         if modified_s is not None and self.modified_since_s is not None and modified_s <= self.modified_since_s:
-            return Verdict.NOT_MODIFIED
-        return Verdict.PROCEED
+            return PreconditionResult.NOT_MODIFIED
+        return PreconditionResult.PROCEED
 
 
 def entity_tags(value: str, *, weakly: bool = False) -> tuple[str, ...]:

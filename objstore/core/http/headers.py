@@ -10,7 +10,7 @@ import re
 from functools import lru_cache
 
 _SPELLED = {"etag": "Etag", "www-authenticate": "Www-Authenticate"}
-OF_AN_ANSWER = frozenset({
+RESPONSE_HEADERS = frozenset({
     "accept-ranges", "age", "connection", "content-length", "content-location", "content-range", "date", "keep-alive",
     "last-modified", "server", "trailer", "transfer-encoding", "vary", "x-manifest-etag", "x-object-version-id",
     "x-openstack-request-id", "x-parts-count", "x-timestamp", "x-trans-id",

@@ -39,7 +39,7 @@ class RangeSpec:
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class ByteSpan:
     """The bytes from `start` up to but excluding `stop`. A span is never empty."""
 
     start: int
@@ -73,7 +73,7 @@ def parse(header: str | None) -> tuple[RangeSpec, ...] | None:
     return tuple(specs)
 
 
-def resolve(specs: Sequence[RangeSpec], length: int) -> tuple[Span, ...] | None:
+def resolve(specs: Sequence[RangeSpec], length: int) -> tuple[ByteSpan, ...] | None:
     """Returns the spans to send from a body of `length` bytes, in the requested order.
 
     An empty tuple means unsatisfiable: none of the ranges exists, or the set is abusive. None means the whole body
@@ -97,12 +97,12 @@ class Multipart:
     """A multipart/byteranges body: each span follows its head, and the tail comes last. content_length is the total."""
 
     content_type: str
-    parts: tuple[tuple[bytes, Span], ...]
+    parts: tuple[tuple[bytes, ByteSpan], ...]
     tail: bytes
     content_length: int
 
 
-def multipart(spans: Sequence[Span], length: int, content_type: str, boundary: str) -> Multipart:
+def multipart(spans: Sequence[ByteSpan], length: int, content_type: str, boundary: str) -> Multipart:
     """Returns the framing for several spans of a body of `length` bytes. `content_type` is that of the whole body."""
     parts = []
     for index, span in enumerate(spans):
@@ -119,23 +119,23 @@ def multipart(spans: Sequence[Span], length: int, content_type: str, boundary: s
 _CRLF = "\r\n"
 
 
-def _span(spec: RangeSpec, length: int) -> Span | None:
+def _span(spec: RangeSpec, length: int) -> ByteSpan | None:
     if spec.first is None:
         assert spec.last is not None
-        return Span(max(0, length - spec.last), length) if spec.last else None
+        return ByteSpan(max(0, length - spec.last), length) if spec.last else None
     if spec.first >= length:
         return None
-    return Span(spec.first, length if spec.last is None else min(spec.last + 1, length))
+    return ByteSpan(spec.first, length if spec.last is None else min(spec.last + 1, length))
 
 
-def _is_abusive(spans: Sequence[Span]) -> bool:
+def _is_abusive(spans: Sequence[ByteSpan]) -> bool:
     descents = sum(later.start < earlier.start for earlier, later in pairwise(spans))
     if descents > MAX_DESCENTS:
         return True
     return sum(_overlap(one, other) for one, other in combinations(spans, 2)) > MAX_OVERLAPS
 
 
-def _overlap(one: Span, other: Span) -> bool:
+def _overlap(one: ByteSpan, other: ByteSpan) -> bool:
     """Returns whether an end of one span is strictly inside the other. Identical spans do not count."""
     return any(
         outer.start < position < outer.stop - 1

@@ -16,9 +16,9 @@ from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.account import hidden_containers, schema
-from objstore.db.connection import one_moment
+from objstore.db.connection import read_transaction
 from objstore.db.database import Database, MissingStat
-from objstore.db.kind import Kind
+from objstore.db.kind import DatabaseKind
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow
 from objstore.db.pending import records
@@ -27,7 +27,7 @@ from objstore.db.walk import Row, walk
 
 DELETED = "DELETED"
 
-KIND = Kind(
+KIND = DatabaseKind(
     datadir=ACCOUNTS,
     server="account",
     stat_table="account_stat",
@@ -44,7 +44,7 @@ _INFO = (
 _LIST = "SELECT name, object_count, bytes_used, put_timestamp, storage_policy_index FROM container"
 
 
-class AccountInfo(NamedTuple):
+class AccountStat(NamedTuple):
     """The single row of the account_stat table. Timestamps are in their stored text form."""
 
     account: str
@@ -73,22 +73,24 @@ class AccountInfo(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class PolicyUsage:
+class AccountPolicyUsage:
     container_count: int
     object_count: int
     bytes_used: int
 
-    def without(self, container_count: int, object_count: int) -> PolicyUsage:
-        return PolicyUsage(self.container_count - container_count, self.object_count - object_count, self.bytes_used)
+    def without(self, container_count: int, object_count: int) -> AccountPolicyUsage:
+        return AccountPolicyUsage(
+            self.container_count - container_count, self.object_count - object_count, self.bytes_used
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class AccountState:
     """A consistent view of an account, for the response to a HEAD. `total` is the usage of all policies together."""
 
-    info: AccountInfo
-    policies: Mapping[int, PolicyUsage]
-    total: PolicyUsage
+    info: AccountStat
+    policies: Mapping[int, AccountPolicyUsage]
+    total: AccountPolicyUsage
 
 
 class AccountBroker:
@@ -112,7 +114,7 @@ class AccountBroker:
             lambda connection: initialize(connection, account, put_timestamp, now, new_id, items or {})
         )
 
-    def info(self, *, fresh: bool = True) -> AccountInfo:
+    def info(self, *, fresh: bool = True) -> AccountStat:
         """Returns the account's stat row. Raises NotFound if there is no database."""
         return self.database.read(read_info, fresh=fresh)
 
@@ -134,14 +136,14 @@ class AccountBroker:
 
         return self.database.read(read)
 
-    def put(self, timestamp: Timestamp, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountInfo:
+    def put(self, timestamp: Timestamp, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountStat:
         """Applies an account PUT to an existing database: raises the put timestamp and merges the metadata.
 
         Returns the stat row from before the change, so that the caller can see whether the account was deleted. An
         account that is marked deleted, or that was deleted at or after `timestamp`, is not changed.
         """
 
-        def change(connection: sqlite3.Connection) -> AccountInfo:
+        def change(connection: sqlite3.Connection) -> AccountStat:
             before = read_info(connection)
             if before.is_marked_deleted or (before.is_deleted and before.delete_timestamp >= timestamp.internal):
                 return before
@@ -153,10 +155,10 @@ class AccountBroker:
 
         return self.database.write(change)
 
-    def post(self, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountInfo:
+    def post(self, items: meta.Metadata, check: Callable[[meta.Metadata], None]) -> AccountStat:
         """Merges metadata and returns the stat row from before the change. A deleted account is not changed."""
 
-        def change(connection: sqlite3.Connection) -> AccountInfo:
+        def change(connection: sqlite3.Connection) -> AccountStat:
             before = read_info(connection)
             if not before.is_deleted:
                 update_metadata(connection, before, items, check)
@@ -164,13 +166,13 @@ class AccountBroker:
 
         return self.database.write(change)
 
-    def delete(self, timestamp: Timestamp) -> AccountInfo:
+    def delete(self, timestamp: Timestamp) -> AccountStat:
         """Marks the account deleted and returns the stat row from before the change.
 
         The account may still have containers, which the reaper removes later.
         """
 
-        def change(connection: sqlite3.Connection) -> AccountInfo:
+        def change(connection: sqlite3.Connection) -> AccountStat:
             before = read_info(connection)
             if not before.is_deleted and before.put_timestamp < timestamp.internal:
                 connection.execute(
@@ -192,12 +194,12 @@ class AccountBroker:
 
     def _read_state(self, connection: sqlite3.Connection, for_clients: bool) -> AccountState:
         hidden: hidden_containers.PolicyCounts = {}
-        with one_moment(connection):
+        with read_transaction(connection):
             info, policies = read_info(connection), read_policies(connection)
             if for_clients and not info.is_deleted:
                 usage = hidden_containers.hidden_usage(connection, info.id, self.database.derived)
                 self.database.derived, hidden = usage, usage.total
-        total = PolicyUsage(info.container_count or 0, info.object_count, info.bytes_used)
+        total = AccountPolicyUsage(info.container_count or 0, info.object_count, info.bytes_used)
         for index, counts in hidden.items():
             total = total.without(*counts)
             if index in policies:
@@ -223,17 +225,17 @@ def initialize(
     )
 
 
-def read_info(connection: sqlite3.Connection) -> AccountInfo:
+def read_info(connection: sqlite3.Connection) -> AccountStat:
     """Returns the stat row. Raises MissingStat."""
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
-    return AccountInfo._make(row)
+    return AccountStat._make(row)
 
 
-def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:
+def read_policies(connection: sqlite3.Connection) -> dict[int, AccountPolicyUsage]:
     return {
-        index: PolicyUsage(*usage)
+        index: AccountPolicyUsage(*usage)
         for index, *usage in connection.execute(
             "SELECT storage_policy_index, container_count, object_count, bytes_used FROM policy_stat ORDER BY 1"
         )
@@ -250,7 +252,7 @@ def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Time
 
 def update_metadata(
     connection: sqlite3.Connection,
-    info: AccountInfo,
+    info: AccountStat,
     items: meta.Metadata,
     check: Callable[[meta.Metadata], None] = lambda metadata: None,
 ) -> None:

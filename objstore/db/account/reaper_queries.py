@@ -14,8 +14,8 @@ from contextlib import closing
 from dataclasses import dataclass
 
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.db.account.broker import DELETED, AccountInfo, read_info
-from objstore.db.connection import Busy, connect, patiently
+from objstore.db.account.broker import DELETED, AccountStat, read_info
+from objstore.db.connection import Busy, connect, retry_while_busy
 from objstore.db.database import MissingStat
 from objstore.db.location import Location
 
@@ -29,7 +29,7 @@ class DeletedAccount:
     since: Timestamp
 
 
-class Unreadable(Exception):
+class UnreadableDatabase(Exception):
     """A database cannot be read, temporarily or permanently. The auditor deals with permanent damage."""
 
 
@@ -41,7 +41,7 @@ def deleted_account(location: Location) -> DeletedAccount | None:
     try:
         return DeletedAccount(info.account, Timestamp.parse(info.delete_timestamp))
     except InvalidTimestamp as error:
-        raise Unreadable(f"{location.directory}: {error!r}") from error
+        raise UnreadableDatabase(f"{location.directory}: {error!r}") from error
 
 
 def live_account(location: Location) -> str | None:
@@ -50,16 +50,16 @@ def live_account(location: Location) -> str | None:
     return None if info is None or info.is_deleted else info.account
 
 
-def _info(location: Location) -> AccountInfo | None:
+def _info(location: Location) -> AccountStat | None:
     """Returns the stat row, or None if there is no database. Raises UnreadableDatabase."""
     path = location.current()
     if path is None:
         return None
     try:
-        with closing(patiently(lambda: connect(path), time.sleep)) as connection:
-            return patiently(lambda: read_info(connection), time.sleep)
+        with closing(retry_while_busy(lambda: connect(path), time.sleep)) as connection:
+            return retry_while_busy(lambda: read_info(connection), time.sleep)
     except (sqlite3.Error, Busy, MissingStat) as error:
-        raise Unreadable(f"{path}: {error!r}") from error
+        raise UnreadableDatabase(f"{path}: {error!r}") from error
 
 
 def containers_of(location: Location) -> Iterator[tuple[str, int]]:
@@ -73,10 +73,10 @@ def containers_of(location: Location) -> Iterator[tuple[str, int]]:
         if path is None:
             return
         try:
-            with closing(patiently(lambda: connect(path), time.sleep)) as connection:  # noqa: B023 - called at once
-                found = patiently(lambda: _names(connection, marker), time.sleep)  # noqa: B023
+            with closing(retry_while_busy(lambda: connect(path), time.sleep)) as connection:  # noqa: B023 - called at once
+                found = retry_while_busy(lambda: _names(connection, marker), time.sleep)  # noqa: B023
         except (sqlite3.Error, Busy) as error:
-            raise Unreadable(f"{path}: {error}") from error
+            raise UnreadableDatabase(f"{path}: {error}") from error
         yield from found
         if len(found) < NAMES_AT_ONCE:
             return

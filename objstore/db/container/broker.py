@@ -20,7 +20,7 @@ from objstore.db import listing_row
 from objstore.db import metadata as meta
 from objstore.db.container import schema, shards, sync_links
 from objstore.db.database import Database, MissingStat
-from objstore.db.kind import Kind
+from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.pending import records
@@ -28,7 +28,7 @@ from objstore.db.rows import merge_object_rows
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.wire.shard_range import ShardRange
 
-KIND = Kind(
+KIND = DatabaseKind(
     datadir=CONTAINERS,
     server="container",
     stat_table="container_info",
@@ -54,7 +54,7 @@ _OF_POLICY = " AND storage_policy_index = ?"
 _HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
 
 
-class ContainerInfo(NamedTuple):
+class ContainerStat(NamedTuple):
     """The row of the container_stat view: the columns of container_info, and the counts of the container's policy."""
 
     account: str
@@ -94,7 +94,7 @@ class ContainerInfo(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class PolicyUsage:
+class ContainerPolicyUsage:
     object_count: int
     bytes_used: int
 
@@ -107,7 +107,7 @@ class ContainerState:
     layout: The result of shards.layout().
     """
 
-    info: ContainerInfo
+    info: ContainerStat
     sharding: str
     layout: str = ""
 
@@ -122,7 +122,7 @@ class PutResult:
     is_stale: The container was deleted at or after the request's timestamp.
     """
 
-    info: ContainerInfo
+    info: ContainerStat
     is_created: bool
     is_mismatch: bool = False
     is_stale: bool = False
@@ -136,7 +136,7 @@ class DeleteResult:
     is_deleted: The container is not live now.
     """
 
-    info: ContainerInfo
+    info: ContainerStat
     existed: bool
     is_empty: bool
 
@@ -180,7 +180,7 @@ class ContainerBroker:
 
         return self.database.create(fill)
 
-    def info(self, *, fresh: bool = True) -> ContainerInfo:
+    def info(self, *, fresh: bool = True) -> ContainerStat:
         """Returns the container's stat row. Raises NotFound if there is no database."""
         return self.state(fresh=fresh).info
 
@@ -247,7 +247,7 @@ class ContainerBroker:
         """Merges only the counts of reported shard ranges, durably."""
         self.database.write(lambda connection: shards.merge_counts(connection, ranges))
 
-    def policies(self) -> dict[int, PolicyUsage]:
+    def policies(self) -> dict[int, ContainerPolicyUsage]:
         """Returns the counts of each policy. Rows of a policy other than the container's are misplaced."""
         return self.database.read(read_policies)
 
@@ -288,13 +288,13 @@ class ContainerBroker:
 
     def post(
         self, timestamp: Timestamp | None, items: meta.Metadata, check: Callable[[meta.Metadata], None]
-    ) -> ContainerInfo:
+    ) -> ContainerStat:
         """Merges metadata and returns the stat row from before the change. A deleted container is not changed.
 
         timestamp: Also raises put_timestamp, unless it is None.
         """
 
-        def change(connection: sqlite3.Connection) -> ContainerInfo:
+        def change(connection: sqlite3.Connection) -> ContainerStat:
             before = read_totals(connection)
             if not before.is_deleted:
                 if timestamp is not None:
@@ -339,13 +339,13 @@ class ContainerBroker:
         elif not self.exists:
             self.database.append([])
 
-    def settle_sync_link(self) -> None:
+    def update_sync_link(self) -> None:
         """Updates the drive's directory of synced containers to match the current metadata (sync_links.py)."""
         try:
             metadata = self.info(fresh=False).metadata
         except NotFound:
             metadata = ""
-        sync_links.settle(self.database, metadata)
+        sync_links.update_link(self.database, metadata)
 
     def reported(self, put: str, delete: str, object_count: int, bytes_used: int) -> None:
         """Records the values that the account has acknowledged. The updater skips the container until they change."""
@@ -389,15 +389,15 @@ def initialize(
     connection.execute("INSERT INTO policy_stat (storage_policy_index) VALUES (?)", (policy_index,))
 
 
-def read_info(connection: sqlite3.Connection) -> ContainerInfo:
+def read_info(connection: sqlite3.Connection) -> ContainerStat:
     """Returns the stat row. Raises MissingStat."""
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
-    return ContainerInfo._make(row)
+    return ContainerStat._make(row)
 
 
-def read_totals(connection: sqlite3.Connection) -> ContainerInfo:
+def read_totals(connection: sqlite3.Connection) -> ContainerStat:
     """Returns the stat row like read_info(), but with the counts of the shards for a sharded root."""
     info = read_info(connection)
     if not (shards.is_finished(connection) and shards.is_root(info)):
@@ -435,9 +435,9 @@ def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerS
     return ContainerState(info._replace(object_count=object_count, bytes_used=bytes_used), SHARDED, layout)
 
 
-def read_policies(connection: sqlite3.Connection) -> dict[int, PolicyUsage]:
+def read_policies(connection: sqlite3.Connection) -> dict[int, ContainerPolicyUsage]:
     return {
-        index: PolicyUsage(*usage)
+        index: ContainerPolicyUsage(*usage)
         for index, *usage in connection.execute(
             "SELECT storage_policy_index, object_count, bytes_used FROM policy_stat ORDER BY 1"
         )
@@ -458,7 +458,7 @@ def raise_timestamp(connection: sqlite3.Connection, column: str, timestamp: Time
     )
 
 
-def mark_deleted(connection: sqlite3.Connection, info: ContainerInfo, timestamp: Timestamp) -> None:
+def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp: Timestamp) -> None:
     """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
     raise_timestamp(connection, "delete_timestamp", timestamp)
     if info.put_timestamp < timestamp.internal:
@@ -469,7 +469,7 @@ def mark_deleted(connection: sqlite3.Connection, info: ContainerInfo, timestamp:
         )
 
 
-def set_policy(connection: sqlite3.Connection, info: ContainerInfo, index: int, changed_at: str) -> None:
+def set_policy(connection: sqlite3.Connection, info: ContainerStat, index: int, changed_at: str) -> None:
     """Changes the container's storage policy. The rows of the previous policy become misplaced."""
     if index == info.storage_policy_index:
         return
@@ -482,7 +482,7 @@ def set_policy(connection: sqlite3.Connection, info: ContainerInfo, index: int, 
 
 def update_metadata(
     connection: sqlite3.Connection,
-    info: ContainerInfo,
+    info: ContainerStat,
     items: meta.Metadata,
     check: Callable[[meta.Metadata], None] = lambda metadata: None,
 ) -> None:

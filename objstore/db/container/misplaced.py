@@ -17,7 +17,7 @@ from objstore.db.sync_points import max_row
 
 QUEUE_ACCOUNT = ".misplaced_objects"
 QUEUE_POLICY = 0
-AT_ONCE = 1000
+BATCH_ROWS = 1000
 SCAN_ROWS = 100_000
 """The number of ROWIDs that one read covers. A read that exceeds `drive_timeout` takes its drive out of service."""
 _HOUR_S = 3600
@@ -25,7 +25,7 @@ _COLUMNS = "name, created_at, size, content_type, etag, deleted, storage_policy_
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class MisplacedRows:
     """A batch of misplaced rows.
 
     rows: At most BATCH_ROWS rows, in order of ROWID.
@@ -38,7 +38,7 @@ class Found:
     through: int
 
 
-def misplaced(connection: sqlite3.Connection) -> Found | None:
+def misplaced(connection: sqlite3.Connection) -> MisplacedRows | None:
     """Returns the next batch of rows that are not queued yet, or None if all rows have been checked."""
     info = read_info(connection)
     start, last = info.reconciler_sync_point, max_row(connection, "object")
@@ -51,10 +51,10 @@ def misplaced(connection: sqlite3.Connection) -> Found | None:
     found = connection.execute(
         f"SELECT ROWID, {_COLUMNS} FROM object WHERE ROWID > ? AND ROWID <= ? AND storage_policy_index != ? "
         "ORDER BY ROWID LIMIT ?",
-        (start, last, info.storage_policy_index, AT_ONCE),
+        (start, last, info.storage_policy_index, BATCH_ROWS),
     ).fetchall()
-    through = found[-1][0] if len(found) == AT_ONCE else last
-    return Found(info.account, info.container, tuple(ObjectRow._make(row[1:]) for row in found), through)
+    through = found[-1][0] if len(found) == BATCH_ROWS else last
+    return MisplacedRows(info.account, info.container, tuple(ObjectRow._make(row[1:]) for row in found), through)
 
 
 def has_other_policies(connection: sqlite3.Connection) -> bool:

@@ -14,9 +14,9 @@ from urllib.parse import unquote
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container.schema import SHARD_COLUMNS
-from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, State
+from objstore.wire.shard_range import IN_USE, MOVING_OUT, UPDATING, ShardRange, ShardState
 
-STATS = frozenset({State.ACTIVE, State.SHARDING, State.SHRINKING})
+STATS = frozenset({ShardState.ACTIVE, ShardState.SHARDING, ShardState.SHRINKING})
 
 _ROOT_NAMES = ("X-Container-Sysmeta-Shard-Quoted-Root", "X-Container-Sysmeta-Shard-Root")
 _SELECT = f"SELECT {', '.join(SHARD_COLUMNS)} FROM shard_range"
@@ -119,7 +119,7 @@ def is_finished(connection: sqlite3.Connection) -> bool:
     """Returns whether some replica has moved all its rows to the shards, whose counts are then the container's."""
     own = own_range(connection)
     # The own range is active again while the last shard is shrunk into its root.
-    if own is None or own.epoch is None or own.state not in (State.SHARDED, State.ACTIVE):
+    if own is None or own.epoch is None or own.state not in (ShardState.SHARDED, ShardState.ACTIVE):
         return False
     return bool(read_ranges(connection))
 
@@ -132,7 +132,7 @@ def hold_objects(connection: sqlite3.Connection) -> bool:
 def awaits_rows(connection: sqlite3.Connection) -> bool:
     """Returns whether this is a shard that may still receive older rows from the container that is being sharded."""
     own = own_range(connection)
-    return own is not None and own.state in (State.CREATED, State.CLEAVED)
+    return own is not None and own.state in (ShardState.CREATED, ShardState.CLEAVED)
 
 
 def range_for_update(connection: sqlite3.Connection, name: str) -> ShardRange | None:

@@ -40,7 +40,7 @@ def link_path(location: Location) -> str:
     return f"{folder}/{location.hash}.db"
 
 
-def settle(database: Database, metadata_text: str | None) -> None:
+def update_link(database: Database, metadata_text: str | None) -> None:
     """Creates, corrects or removes the link of a database with this metadata.
 
     A failure is only logged, because the change that required the link is already durable.

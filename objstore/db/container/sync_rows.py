@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from objstore.db import metadata as meta
-from objstore.db.container.broker import ContainerInfo, read_info
+from objstore.db.container.broker import ContainerStat, read_info
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"
@@ -37,7 +37,7 @@ class SyncRow(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class SyncState:
+class ContainerSyncState:
     """The state of a synced container.
 
     target, key: The values of X-Container-Sync-To and X-Container-Sync-Key.
@@ -45,7 +45,7 @@ class SyncState:
     tried, done: Sync points 1 and 2.
     """
 
-    info: ContainerInfo
+    info: ContainerStat
     target: str
     since: str
     key: str
@@ -53,7 +53,7 @@ class SyncState:
     done: int
 
 
-def sync_state(info: ContainerInfo) -> SyncState | None:
+def sync_state(info: ContainerStat) -> ContainerSyncState | None:
     """Returns the container's sync state, or None if it is not synced."""
     entries = {name.lower(): entry for name, entry in meta.parse(info.metadata).items()}
     target, since = entries.get(SYNC_TO, ("", ""))
@@ -61,7 +61,7 @@ def sync_state(info: ContainerInfo) -> SyncState | None:
     if not (target and key) or info.is_deleted:
         return None
     tried = info.x_container_sync_point1
-    return SyncState(info, target, since, key, tried, min(info.x_container_sync_point2, tried))
+    return ContainerSyncState(info, target, since, key, tried, min(info.x_container_sync_point2, tried))
 
 
 def rows_after(connection: sqlite3.Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:
@@ -78,7 +78,7 @@ def rows_after(connection: sqlite3.Connection, after: int, through: int | None, 
     return [SyncRow(row, name, created_at, bool(deleted), bool(size)) for row, name, created_at, deleted, size in found]
 
 
-def raise_points(connection: sqlite3.Connection, state: SyncState, tried: int, done: int) -> bool:
+def raise_points(connection: sqlite3.Connection, state: ContainerSyncState, tried: int, done: int) -> bool:
     """Records the progress for the target that `state` names.
 
     Returns False and records nothing if the target has changed, or the database has been replaced by another copy.

@@ -14,8 +14,8 @@ import time
 from dataclasses import dataclass
 
 from objstore.db.account.schema import NO_HASH
-from objstore.db.connection import chexor, connect, is_corrupt, one_moment, patiently
-from objstore.db.kind import Kind
+from objstore.db.connection import chexor, connect, is_corrupt, read_transaction, retry_while_busy
+from objstore.db.kind import DatabaseKind
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import problem_in
 from objstore.db.merge import ContainerRow, ObjectRow
@@ -47,7 +47,7 @@ _DUPLICATES = (
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class DatabaseAuditResult:
     """The result of an audit. Both fields are empty if the database is healthy.
 
     damage: The reason why the file has to be taken out of service.
@@ -58,31 +58,33 @@ class Finding:
     miscount: str = ""
 
 
-def audit(path: str, datadir: str) -> Finding:
+def audit(path: str, datadir: str) -> DatabaseAuditResult:
     """Reads and checks a whole database file.
 
     Raises sqlite3.Error or Busy for failures that do not indicate damage: the file is locked, or cannot be opened at
     the moment.
     """
     try:
-        connection = patiently(lambda: connect(path), time.sleep)
+        connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:
             # Writers have to wait for each of these checks, so the checks run in separate transactions.
-            damage = patiently(lambda: problem_in(connection), time.sleep)
+            damage = retry_while_busy(lambda: problem_in(connection), time.sleep)
             if damage:
-                return Finding(damage=damage)
-            return Finding(miscount=patiently(lambda: _miscount_now(connection, datadir), time.sleep))
+                return DatabaseAuditResult(damage=damage)
+            return DatabaseAuditResult(
+                miscount=retry_while_busy(lambda: _miscount_now(connection, datadir), time.sleep)
+            )
         finally:
             connection.close()
     except sqlite3.Error as error:
         if is_corrupt(error):
-            return Finding(damage=str(error))
+            return DatabaseAuditResult(damage=str(error))
         raise
 
 
 def _miscount_now(connection: sqlite3.Connection, datadir: str) -> str:
     # Without one transaction, a row that arrives between the queries would look like a miscount.
-    with one_moment(connection):
+    with read_transaction(connection):
         return miscount(connection, datadir)
 
 
@@ -117,7 +119,7 @@ def recount(connection: sqlite3.Connection, datadir: str) -> None:
         )
 
 
-def reindex(connection: sqlite3.Connection, kind: Kind) -> str:
+def reindex(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
     """Rebuilds the indexes of a damaged file, inside a transaction. Returns the remaining problem, or ""."""
     if _hash_of_rows(connection, kind) != connection.execute(f"SELECT hash FROM {kind.stat_table}").fetchone()[0]:
         return "rows are missing"
@@ -126,7 +128,7 @@ def reindex(connection: sqlite3.Connection, kind: Kind) -> str:
     return problem_in(connection)
 
 
-def _hash_of_rows(connection: sqlite3.Connection, kind: Kind) -> str:
+def _hash_of_rows(connection: sqlite3.Connection, kind: DatabaseKind) -> str:
     """Computes the replication hash that the triggers would have produced for the existing rows."""
     found = NO_HASH
     for name, text in connection.execute(_HASHED[kind.datadir == ACCOUNTS]):
@@ -134,7 +136,7 @@ def _hash_of_rows(connection: sqlite3.Connection, kind: Kind) -> str:
     return found
 
 
-def _merge_duplicates(connection: sqlite3.Connection, kind: Kind) -> None:
+def _merge_duplicates(connection: sqlite3.Connection, kind: DatabaseKind) -> None:
     """Merges rows with the same name. A duplicate is inserted when a damaged index hides the older row."""
     table, row_type = ("container", ContainerRow) if kind.datadir == ACCOUNTS else ("object", ObjectRow)
     query = _DUPLICATES.format(table=table, columns=", ".join(row_type._fields))

@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
-from objstore.db.connection import Busy, connect, patiently
+from objstore.db.connection import Busy, connect, retry_while_busy
 
 _SIDE_FILES = ("-journal", "-wal", "-shm")
 """Files that SQLite would apply on top of the database file."""
@@ -34,7 +34,7 @@ def path_matches(db_path: Path | str, secrets: HashSecrets) -> bool:
 def names_in(db_path: Path | str) -> tuple[str, ...]:
     """Returns the names stored in a database: (account,) or (account, container). Raises ValueError."""
     try:
-        connection = patiently(lambda: connect(str(db_path)), time.sleep)
+        connection = retry_while_busy(lambda: connect(str(db_path)), time.sleep)
     except (sqlite3.Error, Busy) as error:
         raise ValueError(f"{db_path}: {error}") from error
     try:
@@ -54,7 +54,7 @@ def names_in(db_path: Path | str) -> tuple[str, ...]:
     raise ValueError(f"{db_path}: neither an account nor a container database")
 
 
-def arrived_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str:
+def received_file_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str:
     """Checks a file that a peer sent as the database of a hash. Returns the problem, or "" if there is none. Blocks."""
     if os.path.islink(path) or not os.path.isfile(path):
         return "not a file"
@@ -72,9 +72,9 @@ def arrived_problem(path: str, secrets: HashSecrets, hash_hex: str) -> str:
 def integrity_problem(path: str) -> str:
     """Runs SQLite's integrity check, which reads the whole file. Returns the problem, or "". Blocks."""
     try:
-        connection = patiently(lambda: connect(path), time.sleep)
+        connection = retry_while_busy(lambda: connect(path), time.sleep)
         try:
-            return patiently(lambda: problem_in(connection), time.sleep)
+            return retry_while_busy(lambda: problem_in(connection), time.sleep)
         finally:
             connection.close()
     except (sqlite3.Error, Busy) as error:

@@ -16,17 +16,17 @@ from typing import Any, TypeVar
 
 from objstore.db import metadata as meta
 from objstore.db.account import broker
-from objstore.db.connection import connect, identity_of, patiently
+from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.container import broker as container
 from objstore.db.container import shards
 from objstore.db.database import Database, MissingStat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
-from objstore.db.replication.policy_conflict import Claim, winner
+from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.rows import merge_container_rows, merge_object_rows
 from objstore.db.sync_points import INCOMING, max_row, raise_sync_points, sync_point, sync_points
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.replication.replicate_database import State
+from objstore.wire.replication.replicate_database import DatabaseState
 
 _STAT = {ACCOUNTS: "account_stat", CONTAINERS: "container_info"}
 _ROWS = {ACCOUNTS: "container", CONTAINERS: "object"}
@@ -34,7 +34,7 @@ _COPIED_AT_ONCE = 1000
 T = TypeVar("T")
 
 
-def take_over(connection: sqlite3.Connection, datadir: str, remote: State, now: str) -> None:
+def merge_remote_state(connection: sqlite3.Connection, datadir: str, remote: DatabaseState, now: str) -> None:
     """Merges a remote replica's timestamps, metadata and policy. If its rows equal ours, raises its sync point."""
     before = _info(connection, datadir)
     _merge_timestamps(connection, datadir, remote, now)
@@ -50,7 +50,7 @@ def take_over(connection: sqlite3.Connection, datadir: str, remote: State, now: 
         raise_sync_points(connection, [(remote.id, remote.max_row)])
 
 
-def is_behind(connection: sqlite3.Connection, datadir: str, remote: State) -> bool:
+def is_behind(connection: sqlite3.Connection, datadir: str, remote: DatabaseState) -> bool:
     """Returns whether merge_remote_state() would change anything. Replicas usually agree, and then nothing is
     written."""
     ours = _info(connection, datadir)
@@ -102,7 +102,7 @@ def absorb(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: s
     """Merges another replica's file into this one. `other` is only read, and only its rows above ROWID `after`."""
     theirs = _info(other, datadir)
     points = sync_points(other, INCOMING)
-    remote = State(
+    remote = DatabaseState(
         max_row=-1,
         hash="",
         id=theirs.id,
@@ -127,7 +127,7 @@ def _absorb_rows(connection: sqlite3.Connection, other: sqlite3.Connection, data
     kind: type[ContainerRow] | type[ObjectRow] = ContainerRow if datadir == ACCOUNTS else ObjectRow
     merge: Any = merge_container_rows if datadir == ACCOUNTS else merge_object_rows
     query = f"SELECT ROWID, {', '.join(kind._fields)} FROM {_ROWS[datadir]} WHERE ROWID > ? ORDER BY ROWID LIMIT ?"
-    while rows := patiently(lambda: other.execute(query, (after, _COPIED_AT_ONCE)).fetchall(), time.sleep):  # noqa: B023
+    while rows := retry_while_busy(lambda: other.execute(query, (after, _COPIED_AT_ONCE)).fetchall(), time.sleep):  # noqa: B023
         merge(connection, [kind._make(row[1:]) for row in rows])
         after = rows[-1][0]
     return after
@@ -181,13 +181,13 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
             renew(connection, location.datadir, location.device)
             return _absorb_rows(connection, other, location.datadir, -1)
 
-        with closing(patiently(lambda: connect(current), time.sleep)) as other:
+        with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
             return _change_file(fs, arrived, change)
 
     def replace() -> bool:
         if location.current() != current or identity_of(current) != identity:
             return False
-        with closing(patiently(lambda: connect(current), time.sleep)) as other:
+        with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
             _change_file(fs, arrived, lambda connection: absorb(connection, other, location.datadir, now, after))
         fs.rename_durable(arrived, current)
         return True
@@ -219,7 +219,7 @@ def _info(connection: sqlite3.Connection, datadir: str) -> Any:
     return broker.read_info(connection) if datadir == ACCOUNTS else container.read_info(connection)
 
 
-def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: State, now: str) -> None:
+def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: DatabaseState, now: str) -> None:
     """Keeps the oldest creation and the newest PUT and DELETE, and records the time if the status changes as a
     result."""
     stat = _STAT[datadir]
@@ -241,20 +241,20 @@ def _merge_timestamps(connection: sqlite3.Connection, datadir: str, remote: Stat
         )
 
 
-def _resolve_policy(connection: sqlite3.Connection, remote: State, now: str) -> None:
+def _resolve_policy(connection: sqlite3.Connection, remote: DatabaseState, now: str) -> None:
     if remote.policy_index is None or remote.status_changed_at is None:
         return
     info = container.read_info(connection)
     if info.storage_policy_index == remote.policy_index:
         return
-    ours = Claim(
+    ours = PolicyClaim(
         info.storage_policy_index,
         info.put_timestamp,
         info.delete_timestamp,
         info.status_changed_at,
         info.object_count,
     )
-    theirs = Claim(
+    theirs = PolicyClaim(
         remote.policy_index,
         remote.put_timestamp,
         remote.delete_timestamp,

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.db.account import broker
-from objstore.db.connection import connect, one_moment, patiently
+from objstore.db.connection import connect, read_transaction, retry_while_busy
 from objstore.db.container import broker as container
 from objstore.db.location import ACCOUNTS
 from objstore.db.merge import ContainerRow, ObjectRow
@@ -77,7 +77,7 @@ class LocalState:
 
 def local_state(connection: sqlite3.Connection, datadir: str) -> LocalState:
     """Reads the state of a database in one transaction. Raises database.MissingStat."""
-    with one_moment(connection):
+    with read_transaction(connection):
         return _state(connection, datadir == ACCOUNTS)
 
 
@@ -130,12 +130,12 @@ def snapshot(source: str, target: str) -> None:
     SQLite makes the copy, because closing any other descriptor of the file would release this process's locks on it.
     Raises sqlite3.Error, Busy or OSError.
     """
-    reader = patiently(lambda: connect(source), time.sleep)
+    reader = retry_while_busy(lambda: connect(source), time.sleep)
     try:
         writer = connect(target, create=True)
         try:
             writer.execute("PRAGMA synchronous = OFF")  # The copy is not used after a crash.
-            patiently(lambda: reader.backup(writer), time.sleep)
+            retry_while_busy(lambda: reader.backup(writer), time.sleep)
         finally:
             writer.close()
     finally:

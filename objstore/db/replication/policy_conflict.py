@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class PolicyClaim:
     """The state of one replica that matters for the choice of policy. Timestamps are in their stored form."""
 
     policy_index: int
@@ -29,7 +29,7 @@ class Claim:
         return self.put_timestamp > self.delete_timestamp > "0000000000.00000"
 
 
-def winner(ours: Claim, theirs: Claim) -> Claim:
+def winner(ours: PolicyClaim, theirs: PolicyClaim) -> PolicyClaim:
     """Returns the claim whose policy both replicas adopt."""
     if ours.is_deleted != theirs.is_deleted:
         return theirs if ours.is_deleted else ours

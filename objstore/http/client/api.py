@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from objstore.http.client.connecting import connected
-from objstore.http.client.connection import PIECES_AT_MOST, Connection
+from objstore.http.client.connection import PIECES_AT_MOST, PeerConnection
 from objstore.http.client.errors import BadResponse, ConnectFailed, ConnectTimedOut, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.protocol.framing import LAST_CHUNK, chunk_head
@@ -22,7 +22,7 @@ __all__ = [
     "BadResponse",
     "ConnectFailed",
     "ConnectTimedOut",
-    "Connection",
+    "PeerConnection",
     "ConnectionPool",
     "PeerBroken",
     "PeerError",
@@ -66,7 +66,7 @@ def request(
 
 
 def _exchange(
-    connection: Connection,
+    connection: PeerConnection,
     method: str,
     target: str,
     headers: list[tuple[str, str]],

@@ -11,8 +11,8 @@ from typing import TypeVar
 from objstore.http.client.errors import ConnectFailed, ConnectTimedOut
 from objstore.http.transport.stream import PlainStream, prepare
 from objstore.runtime.green import TimedOut, monotonic
-from objstore.runtime.net.listen import shown
-from objstore.runtime.net.resolver import SocketAddress, addresses_of, in_turn
+from objstore.runtime.net.listen import format_address
+from objstore.runtime.net.resolver import SocketAddress, addresses_of, with_deadlines
 
 S = TypeVar("S")
 Begin = Callable[[PlainStream, float], S]
@@ -37,7 +37,7 @@ def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
         raise ConnectFailed(f"{host}: the name was not resolved within {timeout_s:g} s") from None
     except OSError as error:
         raise ConnectFailed(f"{host}: {error.strerror or error}") from None
-    return connect_to_any(addresses, begin, shown((host, port)), deadline)
+    return connect_to_any(addresses, begin, format_address((host, port)), deadline)
 
 
 def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
@@ -45,7 +45,7 @@ def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: st
 
     peer: The name of the peer in error messages.
     """
-    for address, attempt_deadline in in_turn(addresses, deadline):
+    for address, attempt_deadline in with_deadlines(addresses, deadline):
         try:
             return begin(_connected_to(address, peer, attempt_deadline), attempt_deadline)
         except ConnectFailed:

@@ -12,9 +12,9 @@ import os
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 
-from objstore.http.body import Sink
+from objstore.http.body import BodySink
 from objstore.http.client.errors import BadResponse, PeerBroken, PeerError, PeerTimedOut
-from objstore.http.client.peer_identity import Peer
+from objstore.http.client.peer_identity import PeerVerifier
 from objstore.http.protocol.framing import (
     BodyDecoder,
     ChunkedDecoder,
@@ -50,7 +50,7 @@ _SPLICE = os.SPLICE_F_NONBLOCK | os.SPLICE_F_MOVE
 Address = tuple[str, int]
 
 
-class Home(Protocol):
+class ConnectionKeeper(Protocol):
     """The pool that takes a connection back after a complete exchange."""
 
     def park(self, address: Address, stream: PeerStream) -> None: ...
@@ -63,7 +63,7 @@ class Watched(Protocol):
     def watch(self) -> Watch: ...
 
 
-class Connection:
+class PeerConnection:
     """One exchange with one peer. After an error, the caller must call close()."""
 
     __slots__ = (
@@ -87,7 +87,13 @@ class Connection:
     )
 
     def __init__(
-        self, home: Home, address: Address, stream: PeerStream, *, is_reused: bool, peer: Peer | None = None
+        self,
+        home: ConnectionKeeper,
+        address: Address,
+        stream: PeerStream,
+        *,
+        is_reused: bool,
+        peer: PeerVerifier | None = None,
     ) -> None:
         self.fd = stream.fd
         self.is_reused = is_reused
@@ -175,7 +181,7 @@ class Connection:
         except TimedOut:
             raise self._timed_out("accepted no data", timeout_s) from None
 
-    def change_over(self, method: str, protocol: str, timeout_s: float) -> PeerStream | None:
+    def switch_protocols(self, method: str, protocol: str, timeout_s: float) -> PeerStream | None:
         """Requests an upgrade to another protocol (http/protocol/lines.py).
 
         Returns the stream, which then belongs to the caller, or None if the peer declines.
@@ -326,7 +332,7 @@ class Connection:
             got += count
         return view
 
-    def transfer(self, sink: Sink, count: int, timeout_s: float) -> None:
+    def transfer(self, sink: BodySink, count: int, timeout_s: float) -> None:
         """Forwards the next count bytes of the body to a sink, by splice wherever the framing allows.
 
         Raises the sink's errors, PeerTimedOut, or PeerBroken if the body ends too early.

@@ -17,7 +17,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream, PlainStream
 from objstore.http.transport.tls import TlsStream
 from objstore.runtime.green import TimedOut, monotonic
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 __all__ = ["Route", "secured"]
 
@@ -42,11 +42,11 @@ class Route:
         return connect_and(partial(self._session, self.tls, host, port), *to, timeout_s)
 
     def _session(self, tls: ssl.SSLContext, host: str, port: int, plain: PlainStream, deadline: float) -> PeerStream:
-        peer = shown((host, port))
+        peer = format_address((host, port))
         timeout_s = deadline - monotonic()
         try:
             if self.proxy is not None:
-                _tunnel(plain, peer, shown(self.proxy), deadline)
+                _tunnel(plain, peer, format_address(self.proxy), deadline)
             return secured(plain, tls, host, deadline)
         except TimedOut:
             plain.close()
@@ -69,7 +69,7 @@ def secured(plain: PlainStream, context: ssl.SSLContext, host: str, deadline: fl
     """
     stream = TlsStream(plain, context, host)
     try:
-        stream.shake_hands(deadline)
+        stream.perform_handshake(deadline)
     except OSError as error:
         raise ConnectFailed(_why(error)) from None
     return stream

@@ -17,9 +17,9 @@ from objstore.core.errors import DomainError
 from objstore.http.client.api import (
     BadResponse,
     ConnectFailed,
-    Connection,
     ConnectionPool,
     PeerBroken,
+    PeerConnection,
     PeerError,
     PeerTimedOut,
 )
@@ -32,15 +32,15 @@ from objstore.runtime.green import TimedOut
 from objstore.runtime.net.client_tls import client_context
 
 __all__ = [
-    "Answer",
-    "BadAnswer",
-    "OpenAnswer",
-    "Outgoing",
+    "ServiceResponse",
+    "BadServiceResponse",
+    "StreamedServiceResponse",
+    "ServiceClient",
     "ServiceBroken",
     "ServiceError",
-    "ServiceSilent",
+    "ServiceTimedOut",
     "ServiceUnreachable",
-    "Trust",
+    "ServiceTrust",
     "proxy_address",
 ]
 
@@ -62,7 +62,7 @@ class ServiceUnreachable(ServiceError):
     """The request was not sent: the connection was refused or timed out, or the name or certificate was not valid."""
 
 
-class ServiceSilent(ServiceError):
+class ServiceTimedOut(ServiceError):
     """The service missed a deadline. It may have executed the request."""
 
 
@@ -70,12 +70,12 @@ class ServiceBroken(ServiceError):
     """The service closed or reset the connection during the exchange. It may have executed the request."""
 
 
-class BadAnswer(ServiceError):
+class BadServiceResponse(ServiceError):
     """The response is not valid HTTP or exceeds the size limit."""
 
 
 @dataclass(frozen=True, slots=True)
-class Trust:
+class ServiceTrust:
     """The TLS settings for connections to a service.
 
     ca_file: A PEM file of certificate authorities. None selects the system's.
@@ -102,7 +102,7 @@ class Trust:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ServiceResponse:
     """A complete response. headers has lower-case names, and repeated headers are joined by commas."""
 
     status: int
@@ -111,13 +111,13 @@ class Answer:
     body: bytes = field(repr=False)
 
 
-class Outgoing:
+class ServiceClient:
     """A client for any URL, for green threads only. Each consumer has its own, with its own trust and timeouts."""
 
     def __init__(
         self,
         *,
-        trust: Trust | None = None,
+        trust: ServiceTrust | None = None,
         proxy: tuple[str, int] | None = None,
         connect_timeout_s: float = 5.0,
         timeout_s: float = 10.0,
@@ -127,13 +127,13 @@ class Outgoing:
         proxy: The result of proxy_address().
         timeout_s: The limit for each wait: for progress in sending, for the head, and for more of the body.
         """
-        self._trust = trust or Trust()
+        self._trust = trust or ServiceTrust()
         self._proxy = proxy
         self._connect_timeout_s = connect_timeout_s
         self._timeout_s = timeout_s
         self._plain = self._pool(None)
         # The system's many authorities are loaded for the first https:// request. Configured files are checked now.
-        self._secure = self._pool(self._trust.context()) if trust not in (None, Trust()) else None
+        self._secure = self._pool(self._trust.context()) if trust not in (None, ServiceTrust()) else None
 
     def request(
         self,
@@ -144,7 +144,7 @@ class Outgoing:
         *,
         limit_bytes: int = 1 << 20,
         deadline_s: float | None = None,
-    ) -> Answer:
+    ) -> ServiceResponse:
         """Performs one exchange and returns the response, whatever its status. Raises ServiceError.
 
         limit_bytes: The maximum size of the response's body.
@@ -154,9 +154,11 @@ class Outgoing:
         target = _parsed(url)
         try:
             with green.deadline(seconds), self._opened(method, target, headers, body, len(body)) as response:
-                return Answer(response.status, response.reason, response.headers, response.read_all(limit_bytes))
+                return ServiceResponse(
+                    response.status, response.reason, response.headers, response.read_all(limit_bytes)
+                )
         except TimedOut:
-            raise ServiceSilent(f"{method} {target.loggable}: no complete response within {seconds:g} s") from None
+            raise ServiceTimedOut(f"{method} {target.loggable}: no complete response within {seconds:g} s") from None
 
     def open(
         self,
@@ -165,7 +167,7 @@ class Outgoing:
         headers: Headers = (),
         body: bytes | Iterable[bytes] = b"",
         length: int | None = None,
-    ) -> OpenAnswer:
+    ) -> StreamedServiceResponse:
         """Sends a request and returns a response whose body is streamed. The caller closes it; it is a context manager.
 
         body: Bytes, or blocks of bytes that total `length`.
@@ -197,7 +199,7 @@ class Outgoing:
 
     def _opened(
         self, method: str, url: ServiceUrl, headers: Headers, body: bytes | Iterable[bytes], length: int
-    ) -> OpenAnswer:
+    ) -> StreamedServiceResponse:
         exchange = _Exchange(method, url, self._target(url), headers, body, length, self._timeout_s)
         pool = self._pool_for(url)
         try:
@@ -240,16 +242,16 @@ class _Exchange:
             self._headers.append(("Content-Length", str(length)))
         self.has_begun_blocks = False
 
-    def run(self, connection: Connection) -> OpenAnswer:
+    def run(self, connection: PeerConnection) -> StreamedServiceResponse:
         """Sends the request. On PeerError, ValueError or an exception from the blocks, it closes the connection."""
         try:
             head = self._send_and_read_head(connection)
         except BaseException:
             connection.close()
             raise
-        return OpenAnswer(connection, head, self._what, self._timeout_s)
+        return StreamedServiceResponse(connection, head, self._what, self._timeout_s)
 
-    def _send_and_read_head(self, connection: Connection) -> ResponseHead:
+    def _send_and_read_head(self, connection: PeerConnection) -> ResponseHead:
         whole = self._body if isinstance(self._body, bytes) else b""
         connection.send_request(self._method, self._target, self._headers, whole, timeout_s=self._timeout_s)
         early = None if isinstance(self._body, bytes) else self._send_blocks(connection, self._body)
@@ -261,7 +263,7 @@ class _Exchange:
                 return head
         raise BadResponse(f"more than {_INTERIM_AT_MOST} interim responses")
 
-    def _send_blocks(self, connection: Connection, blocks: Iterable[bytes]) -> ResponseHead | None:
+    def _send_blocks(self, connection: PeerConnection, blocks: Iterable[bytes]) -> ResponseHead | None:
         """Sends the whole body and returns None, or returns the response that arrived before the end."""
         left = self._length
         for block in blocks:
@@ -285,7 +287,7 @@ class _Exchange:
         return None
 
 
-def _final(connection: Connection) -> ResponseHead | None:
+def _final(connection: PeerConnection) -> ResponseHead | None:
     """Returns the head of the final response if it has already arrived."""
     for _ in range(_INTERIM_AT_MOST):
         head = connection.try_read_head()
@@ -294,14 +296,14 @@ def _final(connection: Connection) -> ResponseHead | None:
     raise BadResponse(f"more than {_INTERIM_AT_MOST} interim responses")
 
 
-class OpenAnswer:
+class StreamedServiceResponse:
     """A response whose body has not been read yet. Its connection is reused only if the body is read to its end.
 
     headers: The values by lower-case name. Repeated headers are joined by commas.
     length: The size of the body in bytes, or None if it is unknown.
     """
 
-    def __init__(self, connection: Connection, head: ResponseHead, what: str, timeout_s: float) -> None:
+    def __init__(self, connection: PeerConnection, head: ResponseHead, what: str, timeout_s: float) -> None:
         self.status = head.status
         self.reason = head.reason
         self.headers = head.headers
@@ -310,7 +312,7 @@ class OpenAnswer:
         self._what = what
         self._timeout_s = timeout_s
 
-    def __enter__(self) -> OpenAnswer:
+    def __enter__(self) -> StreamedServiceResponse:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -362,7 +364,7 @@ def _service_error(what: str, error: PeerError) -> ServiceError:
 
 _KINDS: tuple[tuple[type[PeerError], type[ServiceError]], ...] = (
     (ConnectFailed, ServiceUnreachable),
-    (PeerTimedOut, ServiceSilent),
+    (PeerTimedOut, ServiceTimedOut),
     (PeerBroken, ServiceBroken),
-    (BadResponse, BadAnswer),
+    (BadResponse, BadServiceResponse),
 )

@@ -26,7 +26,7 @@ from typing import NamedTuple
 from objstore.core.hashing import HashSecrets
 from objstore.http.client.errors import PeerError, WrongServer
 from objstore.http.status import HTTPStatus
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.identity import CLUSTER, REFUSED, cluster_id, target_header
 
@@ -68,7 +68,7 @@ class ClusterIdentity:
         return cls(cluster_id(secrets), swift_dir)
 
     def header(self, address: Address) -> tuple[str, str]:
-        return target_header(self.cluster, shown(address))
+        return target_header(self.cluster, format_address(address))
 
     def probe(self, send: Send) -> str:
         """Returns why a server is the wrong one, or "" if it is the right one or cannot be identified.
@@ -115,7 +115,7 @@ def calling_as(identity: ClusterIdentity) -> Iterator[None]:
         _current.reset(token)
 
 
-class Peer:
+class PeerVerifier:
     """Verifies the identity of the server at one address, for one pool. Each request to it carries `header`."""
 
     def __init__(
@@ -128,7 +128,7 @@ class Peer:
         """sender takes a timeout and returns the function that sends the requests of a probe."""
         self.header = identity.header(address)
         self._identity = identity
-        self._name = shown(address)
+        self._name = format_address(address)
         self._sender = sender
         self._clock = clock
         self._problem = ""

@@ -9,13 +9,13 @@ from functools import partial
 from typing import ClassVar
 
 from objstore.http.client.connecting import connected
-from objstore.http.client.connection import Address, Connection
-from objstore.http.client.peer_identity import Peer, ProbeResponse, current_identity
+from objstore.http.client.connection import Address, PeerConnection
+from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity
 from objstore.http.client.times_line import TimesCall, TimesLines
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream
 from objstore.runtime.green import monotonic
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 Dial = Callable[[str, int, float], PeerStream]
 """Takes a host, a port and a timeout in seconds, and opens a connection. Raises ConnectFailed."""
@@ -42,23 +42,23 @@ class ConnectionPool:
         self._idle_s = idle_s
         self._idle: dict[Address, deque[_Parked]] = {}
         self._identity = current_identity() if dial is None else None
-        self._peers: dict[Address, Peer] = {}
+        self._peers: dict[Address, PeerVerifier] = {}
         self._times = TimesLines(self.connect_new)
 
-    def connect(self, host: str, port: int, timeout_s: float) -> Connection:
+    def connect(self, host: str, port: int, timeout_s: float) -> PeerConnection:
         """Returns a usable idle connection, or else a new one. host is an IP address or a name. Raises
         ConnectFailed."""
         parked = self._idle.get((host, port))
         while parked:
             stream = parked.pop().take()
             if stream is not None:
-                return Connection(self, (host, port), stream, is_reused=True, peer=self._peers.get((host, port)))
+                return PeerConnection(self, (host, port), stream, is_reused=True, peer=self._peers.get((host, port)))
         return self.connect_new(host, port, timeout_s)
 
-    def connect_new(self, host: str, port: int, timeout_s: float) -> Connection:
+    def connect_new(self, host: str, port: int, timeout_s: float) -> PeerConnection:
         """Opens a new connection even if an idle one exists. Raises ConnectFailed."""
         stream = (self._dial or connected)(host, port, timeout_s)
-        connection = Connection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
+        connection = PeerConnection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
         try:
             connection.identify()
         except BaseException:
@@ -66,16 +66,18 @@ class ConnectionPool:
             raise
         return connection
 
-    def _peer(self, address: Address) -> Peer | None:
+    def _peer(self, address: Address) -> PeerVerifier | None:
         if self._identity is not None and address not in self._peers:
-            self._peers[address] = Peer(self._identity, address, lambda wait_s: partial(self._probe, address, wait_s))
+            self._peers[address] = PeerVerifier(
+                self._identity, address, lambda wait_s: partial(self._probe, address, wait_s)
+            )
         return self._peers.get(address)
 
     def _probe(self, address: Address, timeout_s: float, method: str, path: str) -> ProbeResponse:
         """Sends one request on a separate connection, so that a timeout does not spoil the caller's connection."""
-        connection = Connection(self, address, connected(*address, timeout_s), is_reused=False)
+        connection = PeerConnection(self, address, connected(*address, timeout_s), is_reused=False)
         try:
-            headers = [("Host", shown(address)), ("Content-Length", "0"), self._peers[address].header]
+            headers = [("Host", format_address(address)), ("Content-Length", "0"), self._peers[address].header]
             connection.send_request(method, path, headers, timeout_s=timeout_s)
             head = connection.read_head(timeout_s)
             body = connection.read_all(_PROBE_BYTES_MAX, timeout_s) if head.status >= HTTPStatus.OK else b""

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from objstore.runtime.net.listen import shown
+from objstore.runtime.net.listen import format_address
 
 __all__ = ["ServiceUrl", "parse_url"]
 
@@ -34,7 +34,7 @@ class ServiceUrl:
     def authority(self) -> str:
         """The value of the Host header. It includes the port unless that is the scheme's default."""
         if self.port != _PORTS[self.scheme]:
-            return shown((self.host, self.port))
+            return format_address((self.host, self.port))
         return f"[{self.host}]" if ":" in self.host else self.host
 
     @property

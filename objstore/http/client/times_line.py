@@ -11,15 +11,15 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from objstore.http.client.connection import Address, Connection, Watched
+from objstore.http.client.connection import Address, PeerConnection, Watched
 from objstore.http.client.errors import BadResponse, PeerBroken, PeerError
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineScanner
 from objstore.http.transport.stream import PeerStream
 from objstore.runtime import green
-from objstore.runtime.concurrency.watch import Signal, wait_any_readable
+from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.runtime.green import monotonic
-from objstore.wire.consistency.times import PROTOCOL, TIMES, parse_answer, question_line
+from objstore.wire.consistency.times import PROTOCOL, TIMES, parse_response, request_line
 
 IDLE_S = 20.0
 """The idle timeout of a connection, which is shorter than the servers' keep-alive timeout."""
@@ -35,7 +35,7 @@ _RECEIVE_BYTES = 65536
 class TimesLines:
     """The shared connections of one pool."""
 
-    def __init__(self, connect: Callable[[str, int, float], Connection]) -> None:
+    def __init__(self, connect: Callable[[str, int, float], PeerConnection]) -> None:
         self._connect = connect
         self._lines: dict[Address, _Line] = {}
         self._opening: dict[Address, green.Task] = {}
@@ -70,7 +70,7 @@ class TimesLines:
     def _upgrade(self, address: Address, timeout_s: float) -> PeerStream | None:
         connection = self._connect(*address, timeout_s)
         try:
-            return connection.change_over(TIMES, PROTOCOL, timeout_s)
+            return connection.switch_protocols(TIMES, PROTOCOL, timeout_s)
         except BaseException:
             connection.close()
             raise
@@ -171,7 +171,7 @@ class TimesCall:
     has_answer_begun = False
 
     def __init__(self, line: _Line) -> None:
-        self.watch = Signal()
+        self.watch = ManualWatch()
         self.asked_s = 0.0
         self._line = line
         self._response_line: str | None = None
@@ -182,7 +182,7 @@ class TimesCall:
     ) -> None:
         assert method == TIMES
         self.asked_s = monotonic()
-        self._line.ask(self, question_line(target, headers))
+        self._line.ask(self, request_line(target, headers))
 
     def complete(self, answer: str | None) -> None:
         """Delivers the response line, or None if there will be none. It runs in the hub."""
@@ -202,7 +202,7 @@ class TimesCall:
         if self._response_line is None:
             raise PeerBroken("closed before it responded")
         try:
-            status, headers = parse_answer(self._response_line)
+            status, headers = parse_response(self._response_line)
         except ValueError as error:
             raise BadResponse(str(error)) from None
         return ResponseHead(status, "", headers, 0, False, True)

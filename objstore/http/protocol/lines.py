@@ -51,7 +51,7 @@ class LineScanner:
         self._held = data
 
 
-class LineAnswers:
+class LineResponder:
     """The body of the 101 response with which a handler accepts the line protocol.
 
     answer: Returns the response line for a request line. It runs in a green thread of the server, and later requests on

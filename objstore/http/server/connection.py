@@ -12,17 +12,17 @@ from typing import Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
 from objstore.http.protocol.head import HeadError, HeadScanner, RequestHead, head_bytes, parse_request
-from objstore.http.protocol.lines import LineAnswers, LineError
+from objstore.http.protocol.lines import LineError, LineResponder
 from objstore.http.protocol.proxy_line import LINE_BYTES, client_address
-from objstore.http.server.exchange import Exchange, Host, http_date
+from objstore.http.server.exchange import ExchangeOwner, ServerExchange, http_date
 from objstore.http.server.gateways import TrustedGateways
 from objstore.http.server.input import RequestInput
 from objstore.http.server.limits import ServerLimits
-from objstore.http.server.minimum_rate import PacedBody
+from objstore.http.server.minimum_rate import MinimumRateBody
 from objstore.http.server.sink import ClientSink
 from objstore.http.server.yielding import YieldingBody
 from objstore.http.status import HTTPStatus, status_line
-from objstore.http.transport.stream import BodyStream, PlainStream, Stream
+from objstore.http.transport.stream import PlainStream, RequestStream, Stream
 from objstore.http.wsgi.environ import FINISH, RAW_TARGET, Environ, WSGIApp
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
@@ -36,7 +36,7 @@ _BARE = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_URI_TOO_LONG)
 """The statuses that Swift's HTTP layer sends without a Date header or a body."""
 
 
-class ConnectionOwner(Host, Protocol):
+class ConnectionOwner(ExchangeOwner, Protocol):
     """The part of the server that its connections use.
 
     environ: The entries that every request's environ starts with.
@@ -88,7 +88,7 @@ class ServerConnection:
         self._stream = stream
         self._scanner = HeadScanner(server.limits.head)
         self._held = b""
-        self._lines: LineAnswers | None = None
+        self._lines: LineResponder | None = None
         self._unread_bytes = 0
         self._is_lingering = False
         self._ends_at = 0.0
@@ -224,7 +224,7 @@ class ServerConnection:
                 self._held = found[1]
                 return parse_request(found[0], self._server.limits.head)
 
-    def _serve_lines(self, lines: LineAnswers) -> bool:
+    def _serve_lines(self, lines: LineResponder) -> bool:
         """Serves the line requests that have arrived. Returns False if the connection has been parked or closed."""
         limits = self._server.limits
         is_quiet = self._is_drained and self._stream.watch.is_quiet
@@ -284,9 +284,9 @@ class ServerConnection:
         first, self._held = self._held, b""
         if first or head.content_length != 0:
             self._is_drained = False
-        stream: BodyStream = self._stream
+        stream: RequestStream = self._stream
         if limits.body_bytes_per_s and head.content_length != 0:
-            stream = PacedBody(stream, limits.body_bytes_per_s, limits.client_timeout_s)
+            stream = MinimumRateBody(stream, limits.body_bytes_per_s, limits.client_timeout_s)
         if head.content_length is None or head.content_length > _RECEIVE_BYTES:
             stream = YieldingBody(stream)
         body = RequestInput(
@@ -297,7 +297,7 @@ class ServerConnection:
             limits.client_timeout_s,
             expects_continue=head.expects_continue,
         )
-        exchange = Exchange(
+        exchange = ServerExchange(
             head,
             body,
             ClientSink(self._stream, limits.client_timeout_s),
@@ -311,7 +311,7 @@ class ServerConnection:
             self._held = body.rest
             self._head_deadline = monotonic() + limits.keepalive_timeout_s
             return True
-        if not body.is_done and exchange.is_reusable and (unwanted := body.on_its_way):
+        if not body.is_done and exchange.is_reusable and (unwanted := body.unreceived_bytes):
             self._unread_bytes = unwanted
             self._head_deadline = monotonic() + limits.client_timeout_s
             return True

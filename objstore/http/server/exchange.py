@@ -16,15 +16,15 @@ from typing import Any, Protocol
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
 from objstore.http.protocol.framing import LAST_CHUNK, chunk_head
 from objstore.http.protocol.head import FIELD_NAME, RequestHead, encode_lines, head_bytes
-from objstore.http.protocol.lines import LineAnswers
+from objstore.http.protocol.lines import LineResponder
 from objstore.http.server.input import CONTINUE, RequestInput
 from objstore.http.server.sink import ClientSink
 from objstore.http.status import HTTPStatus, status_line
-from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Note, WSGIApp, outcome_of
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Recorder, WSGIApp, outcome_of
+from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.runtime.green import monotonic
 
-__all__ = ["Exchange", "http_date"]
+__all__ = ["ServerExchange", "http_date"]
 
 _PLAIN, _LENGTH, _DATE, _CONNECTION, _CODING = range(5)
 _ROLES = {
@@ -42,7 +42,7 @@ _WITHOUT_BODY = ("204", "304")
 Headers = list[tuple[str, str]]
 
 
-class Host(Protocol):
+class ExchangeOwner(Protocol):
     """The part of the server that an exchange uses.
 
     discard_bytes: The most bytes of an unread request body that are discarded to keep the connection.
@@ -52,10 +52,10 @@ class Host(Protocol):
     logger: logging.Logger
     is_draining: bool
     discard_bytes: int
-    note: Note | None
+    note: Recorder | None
 
 
-class Exchange:
+class ServerExchange:
     """One request and its response on a server connection.
 
     is_reusable: After run(), whether the connection can carry another request.
@@ -84,10 +84,10 @@ class Exchange:
         head: RequestHead,
         body: RequestInput,
         sink: ClientSink,
-        host: Host,
+        host: ExchangeOwner,
     ) -> None:
         self.is_reusable = False
-        self.lines: LineAnswers | None = None
+        self.lines: LineResponder | None = None
         self._head = head
         self._input = body
         self._sink = sink
@@ -142,7 +142,7 @@ class Exchange:
             if self._status and isinstance(result, (tuple, list)) and not self._sink.has_begun:
                 self._send_whole(result)
                 return
-            if isinstance(result, LineAnswers):
+            if isinstance(result, LineResponder):
                 self._switch_to_lines(result)
                 return
             transfer = getattr(result, "transfer", None)
@@ -160,7 +160,7 @@ class Exchange:
 
     # Sending
 
-    def _switch_to_lines(self, lines: LineAnswers) -> None:
+    def _switch_to_lines(self, lines: LineResponder) -> None:
         head = [("Connection", "Upgrade"), *self._headers]
         self._sink.begin(head_bytes(f"HTTP/1.1 {self._status}", head), None)
         self._sink.flush()
@@ -183,7 +183,7 @@ class Exchange:
         if self._has_body:
             if first:
                 self._send_piece(first)
-            turns = Turns()
+            turns = TimeSlice()
             for piece in pieces:
                 if piece:
                     self._send_piece(piece)

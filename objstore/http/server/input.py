@@ -9,7 +9,7 @@ from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow, 
 from objstore.http.protocol.framing import ChunkedDecoder, ClosedEarly, FramingError, FramingLimits, LengthDecoder
 from objstore.http.protocol.head import head_bytes
 from objstore.http.transport.body_reader import BodyReader
-from objstore.http.transport.stream import BodyStream
+from objstore.http.transport.stream import RequestStream
 from objstore.runtime.green import TimedOut
 
 __all__ = ["RequestInput"]
@@ -17,7 +17,7 @@ __all__ = ["RequestInput"]
 _PIECE_BYTES = 65536
 _LINE_BYTES = 65536
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
-_NO_BODY = BodyReader(cast(BodyStream, None), LengthDecoder(0), b"")
+_NO_BODY = BodyReader(cast(RequestStream, None), LengthDecoder(0), b"")
 """The reader that all requests without a body share. It never touches a stream."""
 T = TypeVar("T")
 
@@ -42,7 +42,7 @@ class RequestInput:
 
     def __init__(
         self,
-        stream: BodyStream,
+        stream: RequestStream,
         content_length: int | None,
         first: bytes,
         limits: FramingLimits,
@@ -80,9 +80,9 @@ class RequestInput:
         return self._reader.remaining
 
     @property
-    def on_its_way(self) -> int:
+    def unreceived_bytes(self) -> int:
         """The number of bytes not yet received, if they can be skipped without decoding them, and otherwise 0."""
-        return 0 if self.owes_continue or self.failure is not None else self._reader.on_its_way
+        return 0 if self.owes_continue or self.failure is not None else self._reader.unreceived_bytes
 
     @property
     def rest(self) -> bytes:

@@ -21,7 +21,7 @@ from objstore.http.server.gateways import TrustedGateways
 from objstore.http.server.limits import ServerLimits
 from objstore.http.transport.stream import PlainStream, prepare
 from objstore.http.transport.tls import TlsStream
-from objstore.http.wsgi.environ import Environ, Note, WSGIApp
+from objstore.http.wsgi.environ import Environ, Recorder, WSGIApp
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import compact
 from objstore.runtime.process.current import release_memory
@@ -54,7 +54,7 @@ class Server:
         requires_proxy_line: bool = False,
         gateways: TrustedGateways | None = None,
         admits: Callable[[str], bool] | None = None,
-        note: Note | None = None,
+        note: Recorder | None = None,
     ) -> None:
         """Prepares the server. It accepts no connection before serve() is called.
 

@@ -7,13 +7,13 @@ stream's own timeouts enforce the limit, so no watchdog is needed.
 
 from __future__ import annotations
 
-from objstore.http.transport.stream import BodyStream
+from objstore.http.transport.stream import RequestStream
 from objstore.runtime.green import TimedOut, monotonic
 
-__all__ = ["PacedBody"]
+__all__ = ["MinimumRateBody"]
 
 
-class PacedBody:
+class MinimumRateBody:
     """The RequestStream of one request, with a budget of waiting time.
 
     Each byte adds 1 / bytes_per_s seconds to the budget, and reads raise TimedOut when it is exhausted. The budget
@@ -22,7 +22,7 @@ class PacedBody:
 
     __slots__ = ("_stream", "_bytes_per_s", "_grace_s", "_left_s")
 
-    def __init__(self, stream: BodyStream, bytes_per_s: float, grace_s: float) -> None:
+    def __init__(self, stream: RequestStream, bytes_per_s: float, grace_s: float) -> None:
         """bytes_per_s must be positive. grace_s is the longest wait that is allowed without any bytes."""
         self._stream = stream
         self._bytes_per_s = bytes_per_s

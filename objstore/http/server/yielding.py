@@ -7,8 +7,8 @@ receives it through this stream, so each of them yields regularly without any co
 
 from __future__ import annotations
 
-from objstore.http.transport.stream import BodyStream
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.http.transport.stream import RequestStream
+from objstore.runtime.concurrency.time_slice import TimeSlice
 
 __all__ = ["YieldingBody"]
 
@@ -18,9 +18,9 @@ class YieldingBody:
 
     __slots__ = ("_stream", "_turns")
 
-    def __init__(self, stream: BodyStream) -> None:
+    def __init__(self, stream: RequestStream) -> None:
         self._stream = stream
-        self._turns = Turns()
+        self._turns = TimeSlice()
 
     def recv(self, size: int, timeout_s: float) -> bytes:
         self._turns.give()

@@ -23,9 +23,9 @@ from operator import itemgetter, sub
 from time import monotonic
 
 from objstore.http.status import CLIENT_CLOSED_REQUEST, KNOWN
-from objstore.http.wsgi.environ import Ended, Note, Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome, ExchangeRecord, Recorder
 from objstore.runtime.shared_memory.rows import Row, SharedRows
-from objstore.runtime.telemetry.exposition import Definition, Family
+from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
 
 SWIFT, S3, OTHER, CLUSTER = "swift", "s3", "other", "cluster"
 """The values of the label api. `other` covers logins and other requests without an account, and `cluster` covers
@@ -41,31 +41,37 @@ BOUNDS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5
 """The histogram bounds. They range from a small object in memory to a large one over a slow link."""
 
 _OF_REQUESTS = ("server", "api", "method")
-REQUESTS = Definition(
+REQUESTS = MetricDefinition(
     "objstore_http_requests_total", "counter", "Requests handled. Status 499 marks an incomplete response.",
     (*_OF_REQUESTS, "status"),
 )  # fmt: skip
-DURATION = Definition(
+DURATION = MetricDefinition(
     "objstore_http_request_duration_seconds", "histogram", "Time from a request's head to the end of its response.",
     _OF_REQUESTS,
 )  # fmt: skip
-FIRST_BYTE = Definition(
+FIRST_BYTE = MetricDefinition(
     "objstore_http_first_byte_seconds", "histogram", "Time from a request's head to the first byte of its response.",
     _OF_REQUESTS,
 )  # fmt: skip
-RECEIVED = Definition(
+RECEIVED = MetricDefinition(
     "objstore_http_received_bytes_total", "counter", "Bytes received in request bodies.", ("server", "api")
 )
-SENT = Definition("objstore_http_sent_bytes_total", "counter", "Bytes sent in response bodies.", ("server", "api"))
-WORKERS = Definition("objstore_workers", "gauge", "Worker processes of this server.", ("server",))
+SENT = MetricDefinition(
+    "objstore_http_sent_bytes_total", "counter", "Bytes sent in response bodies.", ("server", "api")
+)
+WORKERS = MetricDefinition("objstore_workers", "gauge", "Worker processes of this server.", ("server",))
 GAUGES = (
-    Definition("objstore_http_connections", "gauge", "Open client connections.", ("server",)),
-    Definition(
+    MetricDefinition("objstore_http_connections", "gauge", "Open client connections.", ("server",)),
+    MetricDefinition(
         "objstore_http_idle_connections", "gauge", "Client connections that are waiting for a request.", ("server",)
     ),
-    Definition("objstore_peer_idle_connections", "gauge", "Idle pooled connections to other servers.", ("server",)),
-    Definition("objstore_disk_threads", "gauge", "Native threads for calls that a slow drive can block.", ("server",)),
-    Definition(
+    MetricDefinition(
+        "objstore_peer_idle_connections", "gauge", "Idle pooled connections to other servers.", ("server",)
+    ),
+    MetricDefinition(
+        "objstore_disk_threads", "gauge", "Native threads for calls that a slow drive can block.", ("server",)
+    ),
+    MetricDefinition(
         "objstore_disk_jobs", "gauge", "Drive jobs that are running in a native thread or waiting for one.", ("server",)
     ),
 )
@@ -104,13 +110,13 @@ class RequestCounts:
         self._rows = rows or SharedRows(WIDTH)
         self._row = self._rows.take()
         self._now = now
-        self._queued: Mapping[str, list[Ended]] = {api: [] for api in APIS}
-        self.notes: Mapping[str, Note] = {api: queued.append for api, queued in self._queued.items()}
+        self._queued: Mapping[str, list[ExchangeRecord]] = {api: [] for api in APIS}
+        self.notes: Mapping[str, Recorder] = {api: queued.append for api, queued in self._queued.items()}
         """For each API, the Recorder that queues a finished request for the next count()."""
         self.note = self.notes[CLUSTER]
         """The Recorder for an HTTP server whose clients are all servers of the cluster."""
 
-    def observe(self, method: str, api: str, outcome: Outcome) -> None:
+    def observe(self, method: str, api: str, outcome: ExchangeOutcome) -> None:
         """Queues a finished request."""
         sizes = outcome.bytes_received, outcome.bytes_sent
         self.notes[api](
@@ -131,7 +137,7 @@ class RequestCounts:
                     self._add(method if method in _METHOD_INDEX else OTHER, api, list(of_method))
                 pause()
 
-    def _add(self, method: str, api: str, batch: Sequence[Ended]) -> None:
+    def _add(self, method: str, api: str, batch: Sequence[ExchangeRecord]) -> None:
         """Counts a batch column by column, which is much cheaper than counting each request separately."""
         row, pair = self._row, (_METHOD_INDEX[method] * len(APIS) + _API_INDEX[api]) * _PAIR_WIDTH
         _, statuses, are_complete, received, sent, began, first, ended = zip(*batch, strict=True)
@@ -175,11 +181,11 @@ class RequestCounts:
 
     # Scrapes
 
-    def families(self, pause: Callable[[], None] = lambda: None) -> Iterator[Family]:
+    def families(self, pause: Callable[[], None] = lambda: None) -> Iterator[MetricFamily]:
         """Yields the metrics of all workers together, without unused label combinations. Calls pause for each
         method."""
         self.count(pause)
-        requests, durations, first_bytes = Family(REQUESTS), Family(DURATION), Family(FIRST_BYTE)
+        requests, durations, first_bytes = MetricFamily(REQUESTS), MetricFamily(DURATION), MetricFamily(FIRST_BYTE)
         for index, (method, api) in enumerate(product(METHODS, APIS)):
             if api == APIS[0]:
                 pause()
@@ -200,20 +206,20 @@ class RequestCounts:
     def _summed(self, start: int, end: int) -> list[float]:
         return [sum(column) for column in zip(*(row[start:end] for row in self._rows.rows()), strict=True)]
 
-    def _bytes(self) -> Iterator[Family]:
+    def _bytes(self) -> Iterator[MetricFamily]:
         numbers = self._summed(_BYTES_AT, _GAUGES_AT)
         for definition, at in ((RECEIVED, 0), (SENT, 1)):
-            family = Family(definition)
+            family = MetricFamily(definition)
             for api, count in zip(APIS, numbers[at::2], strict=True):
                 if count:
                     family.add(count, self.server, api)
             yield family
 
-    def _gauges(self) -> Iterator[Family]:
+    def _gauges(self) -> Iterator[MetricFamily]:
         oldest = self._now() - _GAUGE_AGE_S_MAX
         rows = [row for row in self._rows.rows() if row[_GAUGES_AT] > oldest and row[_GAUGES_AT]]
         for index, definition in enumerate((WORKERS, *GAUGES), _GAUGES_AT):
-            family = Family(definition)
+            family = MetricFamily(definition)
             family.add(len(rows) if definition is WORKERS else sum(row[index] for row in rows), self.server)
             yield family
 

@@ -130,7 +130,7 @@ class RequestHistory:
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class HistoryInterval:
     """The statistics of consecutive minutes. `minutes` counts those with data; the others are downtime or future."""
 
     began_s: int
@@ -138,7 +138,7 @@ class Span:
     total: Minute
 
 
-def read(path: Path, now_s: float, step: int = 1) -> list[Span]:
+def read(path: Path, now_s: float, step: int = 1) -> list[HistoryInterval]:
     """Returns the last 24 hours, oldest first, in intervals of `step` minutes.
 
     The result is empty if the file is missing or invalid. Raises OSError.
@@ -154,7 +154,7 @@ def read(path: Path, now_s: float, step: int = 1) -> list[Span]:
     return [_span(by_minute, start, step) for start in _starts(now_s, step)]
 
 
-def together(days: Iterable[Iterable[Span]], now_s: float, step: int) -> list[Span]:
+def together(days: Iterable[Iterable[HistoryInterval]], now_s: float, step: int) -> list[HistoryInterval]:
     """Merges the histories of several servers into intervals of `step` minutes. The result is empty if all are."""
     servers = [_by_start(day, step) for day in days]
     if not any(servers):
@@ -163,16 +163,16 @@ def together(days: Iterable[Iterable[Span]], now_s: float, step: int) -> list[Sp
     for start in _starts(now_s, step):
         spans = [server[60 * start] for server in servers if 60 * start in server]
         minutes = max((span.minutes for span in spans), default=0)
-        found.append(Span(60 * start, minutes, sum((span.total for span in spans), Minute())))
+        found.append(HistoryInterval(60 * start, minutes, sum((span.total for span in spans), Minute())))
     return found
 
 
-def _by_start(day: Iterable[Span], step: int) -> dict[int, Span]:
-    found: dict[int, Span] = {}
+def _by_start(day: Iterable[HistoryInterval], step: int) -> dict[int, HistoryInterval]:
+    found: dict[int, HistoryInterval] = {}
     for span in day:
         start = span.began_s // (60 * step) * 60 * step
-        known = found.get(start, Span(start, 0, Minute()))
-        found[start] = Span(start, known.minutes + span.minutes, known.total + span.total)
+        known = found.get(start, HistoryInterval(start, 0, Minute()))
+        found[start] = HistoryInterval(start, known.minutes + span.minutes, known.total + span.total)
     return found
 
 
@@ -182,9 +182,9 @@ def _starts(now_s: float, step: int) -> range:
     return range(end - MINUTES, end, step)
 
 
-def _span(by_minute: dict[int, Minute], start: int, step: int) -> Span:
+def _span(by_minute: dict[int, Minute], start: int, step: int) -> HistoryInterval:
     found = [by_minute[minute] for minute in range(start, start + step) if minute in by_minute]
-    return Span(60 * start, len(found), sum(found, Minute()))
+    return HistoryInterval(60 * start, len(found), sum(found, Minute()))
 
 
 def _head(data: bytes) -> tuple[float, int | None, Minute]:

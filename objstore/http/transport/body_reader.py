@@ -6,7 +6,7 @@ from collections import deque
 from io import BytesIO
 
 from objstore.http.protocol.framing import BodyDecoder, LengthDecoder
-from objstore.http.transport.stream import BodyStream
+from objstore.http.transport.stream import RequestStream
 
 __all__ = ["BodyReader"]
 
@@ -29,7 +29,7 @@ class BodyReader:
 
     __slots__ = ("_stream", "_decoder", "_pieces", "_start", "_held", "_receive_bytes", "received", "rest")
 
-    def __init__(self, stream: BodyStream, decoder: BodyDecoder, first: bytes) -> None:
+    def __init__(self, stream: RequestStream, decoder: BodyDecoder, first: bytes) -> None:
         """first holds the bytes that were received with the head."""
         self._stream = stream
         self._decoder = decoder
@@ -132,7 +132,7 @@ class BodyReader:
         return bytes(line)
 
     @property
-    def on_its_way(self) -> int:
+    def unreceived_bytes(self) -> int:
         """The number of body bytes that have not been received, or 0 if the length is unknown."""
         decoder = self._decoder
         return max(0, decoder.raw - len(self._held)) if isinstance(decoder, LengthDecoder) else 0

@@ -17,7 +17,7 @@ from typing import Protocol
 from objstore.runtime.concurrency.watch import Watch
 from objstore.runtime.green import TimedOut, monotonic
 
-__all__ = ["BodyStream", "PeerStream", "PlainStream", "Stream", "prepare"]
+__all__ = ["RequestStream", "PeerStream", "PlainStream", "Stream", "prepare"]
 
 _NO_LINGER = struct.pack("ii", 1, 0)
 MORE = _socket.MSG_MORE
@@ -86,7 +86,7 @@ class PeerStream(Stream, Protocol):
         """
 
 
-class BodyStream(Protocol):
+class RequestStream(Protocol):
     """The part of a Stream that reading a request body needs. Wrappers such as MinimumRateBody implement it too."""
 
     def recv(self, size: int, timeout_s: float) -> bytes: ...

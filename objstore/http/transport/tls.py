@@ -49,7 +49,7 @@ class TlsStream:
         )
         self._unsent: bytes | memoryview = b""
 
-    def shake_hands(self, deadline: float) -> None:
+    def perform_handshake(self, deadline: float) -> None:
         """Performs the client's handshake, so that no request is sent before the server has been verified.
 
         The deadline is in monotonic seconds. Raises OSError, including ssl.SSLError, or TimedOut.

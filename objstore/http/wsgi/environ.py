@@ -26,7 +26,7 @@ AUTHORIZE_OVERRIDE = "objstore.authorize_override"
 """True if an earlier filter has authorized this request, as for temporary URLs and internal requests."""
 OWNER = "objstore.owner"
 """True if the user owns the account and may see and set its privileged headers."""
-GROUND = "objstore.ground"
+ACCESS_REASON = "objstore.ground"
 """The AccessReason why an auth filter or the container's access settings allowed this request. After a refusal it is
 present if a rule forbids the request, and absent if merely no rule allows it."""
 RESELLER = "objstore.reseller"
@@ -68,7 +68,7 @@ BEFORE_COMMIT = "objstore.before_commit"
 CONDITION = "objstore.condition"
 """A BeforeCommit callback with the precondition of an object PUT, POST or DELETE, which must still hold when the write
 takes effect. It may be called several times and has no side effects. It is usually absent."""
-SETTLES = "objstore.settles"
+RESOLVES_IN_DOUBT = "objstore.settles"
 """True if a filter will refuse a conditional write based on this object read. In-doubt conditional writes are then
 resolved first (proxy/consistency/in_doubt_writes.py)."""
 NEVER_EXPIRES = "objstore.never_expires"
@@ -92,7 +92,7 @@ COPIES_TAGS = "objstore.copies_tags"
 """Present if this GET reads the source of a copy that inherits the source's tags."""
 REGION = "objstore.region"
 """The store's S3 region. It is absent in a pipeline without the S3 API."""
-TAKES_ROWS = "objstore.takes_rows"
+ACCEPTS_ROWS = "objstore.takes_rows"
 """True if the caller accepts a ListingRows as the body of a listing that a filter builds or changes."""
 SESSION = "objstore.session"
 """The CredentialSession, if the request is signed with temporary credentials."""
@@ -112,7 +112,7 @@ RAW_TARGET = "objstore.raw_target"
 
 
 @dataclass(slots=True)
-class Outcome:
+class ExchangeOutcome:
     """The statistics of a finished exchange. Times are in seconds, and sizes count the bytes of the bodies."""
 
     status: int
@@ -124,16 +124,16 @@ class Outcome:
     """False if the connection broke or the body failed before the whole response was sent."""
 
 
-Finish = Callable[[Outcome], None]
-Ended = tuple[str, str, bool, int, int, float, float | None, float]
+Finish = Callable[[ExchangeOutcome], None]
+ExchangeRecord = tuple[str, str, bool, int, int, float, float | None, float]
 """The raw record of a finished exchange: the method, followed by the arguments of outcome_of()."""
-Note = Callable[[Ended], None]
-NoteOf = Callable[[Environ, Ended], None]
+Recorder = Callable[[ExchangeRecord], None]
+EnvironRecorder = Callable[[Environ, ExchangeRecord], None]
 
 
 def outcome_of(
     status: str, is_complete: bool, received: int, sent: int, began: float, first: float | None, ended: float
-) -> Outcome:
+) -> ExchangeOutcome:
     """Computes the outcome of an exchange from its raw record.
 
     status: The status line without the version, or "" if none was sent.
@@ -142,7 +142,7 @@ def outcome_of(
     """
     code = status[:3]
     first_byte_s = (ended if first is None else first) - began
-    return Outcome(int(code) if code.isdigit() else 0, received, sent, ended - began, first_byte_s, is_complete)
+    return ExchangeOutcome(int(code) if code.isdigit() else 0, received, sent, ended - began, first_byte_s, is_complete)
 
 
 class InfoService(Protocol):
@@ -188,7 +188,7 @@ class BucketNames(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Hidden:
+class HiddenTarget:
     """Redirects a request to the bucket's hidden container of uploads (core/uploads.py).
 
     Authorization and quotas are still those of the bucket or object in the request's path.
@@ -263,7 +263,7 @@ class UploadFooters(Protocol):
         """Returns headers, with names in title case, that are stored with the request's own and override them.
 
         A listing ETag that begins with `;` is appended to the body's ETag. The proxy calls this once, after the whole
-        body and before any commit. If it raises WrongBody, nothing is stored and the client gets 422.
+        body and before any commit. If it raises EtagMismatch, nothing is stored and the client gets 422.
         """
 
 

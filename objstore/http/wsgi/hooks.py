@@ -18,7 +18,7 @@ returns None to allow the commit, or a response that refuses it. Meanwhile, obje
 above 64 KiB, for a minute by default."""
 
 
-class ScriptRules(Protocol):
+class CorsService(Protocol):
     """CORS for a filter's responses that belong to no account. The proxy adds CORS headers to those that do."""
 
     def preflight(self, request: Request, methods: str) -> Response:

@@ -38,7 +38,7 @@ class ListingFailed(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class InternalListingPage:
     """One page of JSON listing rows. is_sharded is true if the container is sharded or is being sharded."""
 
     rows: list[dict[str, Any]]
@@ -78,7 +78,9 @@ class InternalClient:
             environ[environ_key(name)] = value
         return call(self._app, environ)
 
-    def pages(self, path: str, end_marker: str = "", *, marker: str = "", prefix: str = "") -> Iterator[Page]:
+    def pages(
+        self, path: str, end_marker: str = "", *, marker: str = "", prefix: str = ""
+    ) -> Iterator[InternalListingPage]:
         """Yields at most PAGES_AT_MOST pages of an account's or container's listing, between marker and end_marker.
 
         A missing account or container yields nothing. Raises ListingFailed.
@@ -92,7 +94,7 @@ class InternalClient:
             rows = rows_of(response, path)
             if not rows:
                 return
-            yield Page(rows, may_be_sharded(response.headers))
+            yield InternalListingPage(rows, may_be_sharded(response.headers))
             last = str(rows[-1].get("name", ""))
             if last <= marker:
                 # A listing that does not advance would repeat forever.

@@ -15,7 +15,7 @@ from typing import Any
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.core.http.headers import environ_key, lowered
 from objstore.core.names import quoted, text_of
-from objstore.http.body import Sink
+from objstore.http.body import BodySink
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
 
@@ -32,7 +32,7 @@ _NOT_INHERITED = frozenset(
         keys.CONTENT_TYPE_PARAMETERS,
         keys.COPIES_TAGS,
         keys.COPY_SOURCE,
-        keys.GROUND,
+        keys.ACCESS_REASON,
         keys.HIDDEN,
         keys.NEVER_EXPIRES,
         keys.OPERATION,
@@ -40,7 +40,7 @@ _NOT_INHERITED = frozenset(
         keys.PATH,
         keys.RAW_TARGET,
         keys.SEGMENTS,
-        keys.TAKES_ROWS,
+        keys.ACCEPTS_ROWS,
         keys.UPLOAD_FOOTERS,
     }
 )
@@ -216,7 +216,7 @@ class SubResponse:
             self.close()
         return b"".join(pieces)
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         """Sends the body to a sink, by the body's own transfer() if it has one."""
         transfer = getattr(self.body, "transfer", None)
         if transfer is not None:

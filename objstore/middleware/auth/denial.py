@@ -28,7 +28,7 @@ def leave_unclaimed(environ: Environ) -> None:
     environ.setdefault(AUTHORIZE, refuse_unclaimed)
 
 
-def withdraw_override(environ: Environ) -> None:
+def revoke_override(environ: Environ) -> None:
     """Revokes an earlier filter's pre-authorization, so that the request is authorized like any other."""
     for key in (AUTHORIZE_OVERRIDE, AUTHORIZE, REMOTE_USER):
         environ.pop(key, None)
@@ -42,19 +42,19 @@ def refuse_unclaimed(request: Request) -> Response | None:
 def refusal(environ: Environ) -> Response:
     """Returns 403 for an authenticated client, or else 401."""
     if environ.get(REMOTE_USER):
-        return answer(environ, HTTPStatus.FORBIDDEN, "Access was denied to this resource.")
+        return error_page(environ, HTTPStatus.FORBIDDEN, "Access was denied to this resource.")
     return unauthorized(environ, environ["PATH_INFO"].split("/", 3)[2:3])
 
 
 def unauthorized(environ: Environ, realm: list[str]) -> Response:
     # Without quoting, a crafted account name could end the header's quoted string and start another (CVE-2014-3497).
     name = quote(realm[0], safe="", encoding="latin-1") if realm and realm[0] else "unknown"
-    response = answer(environ, HTTPStatus.UNAUTHORIZED, "This server could not verify that you may access this.")
+    response = error_page(environ, HTTPStatus.UNAUTHORIZED, "This server could not verify that you may access this.")
     response.headers["www-authenticate"] = f'Swift realm="{name}"'
     return response
 
 
-def answer(environ: Environ, status: int, explanation: str) -> Response:
+def error_page(environ: Environ, status: int, explanation: str) -> Response:
     response = page(status, explanation)
     if environ["REQUEST_METHOD"] == "HEAD":
         response.body = b""

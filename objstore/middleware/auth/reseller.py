@@ -11,16 +11,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from objstore.authz.check import container_acl
-from objstore.authz.reasons import CONTAINER_LIST, Ground
+from objstore.authz.reasons import CONTAINER_LIST, AccessReason
 from objstore.authz.swift_acl import REFERRER
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import GROUND, OWNER, client_path_of
+from objstore.http.wsgi.environ import ACCESS_REASON, OWNER, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.middleware.auth.denial import refusal
 
-Judge = Callable[[Request, ClientPath, str], Ground | None]
+PermissionCheck = Callable[[Request, ClientPath, str], AccessReason | None]
 """Called with a request, its path (which has an account) and the account's reseller prefix. Returns the reason for
 which the user is allowed, or None to deny. A grant to the account's owner sets OWNER in the environ."""
 
@@ -35,7 +35,7 @@ class ResellerPrefixes:
         """Returns the longest prefix of the account's name, or None if the account belongs to another auth filter."""
         return next((prefix for prefix in self._longest_first if account.startswith(prefix)), None)
 
-    def authorize(self, request: Request, judge: Judge) -> Response | None:
+    def authorize(self, request: Request, judge: PermissionCheck) -> Response | None:
         """Returns None to allow the request, and records the reason in the environ, or returns a response that denies
         it.
 
@@ -60,5 +60,5 @@ class ResellerPrefixes:
             if not rule or (path.obj is None and not acl.allows_listing):
                 return refusal(environ)
             reason = (CONTAINER_LIST, (REFERRER + rule,))
-        environ[GROUND] = reason
+        environ[ACCESS_REASON] = reason
         return None

@@ -20,10 +20,10 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import IO, Any, Self
 
-from objstore.middleware.bulk.decompress import Gunzip, Part, Readable, Unpacked, bunzip
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.middleware.bulk.decompress import DecompressingReader, Decompressor, Gunzip, Readable, bunzip
+from objstore.runtime.concurrency.time_slice import TimeSlice
 
-FORMATS: Mapping[str, Callable[[], Part] | None] = {"tar": None, "tar.gz": Gunzip, "tar.bz2": bunzip}
+FORMATS: Mapping[str, Callable[[], Decompressor] | None] = {"tar": None, "tar.gz": Gunzip, "tar.bz2": bunzip}
 """The decompressor factory of each format."""
 _DESCRIPTION_BYTES = 1 << 20
 """The limit on the total size of the headers and records that precede the content of one file."""
@@ -48,7 +48,7 @@ class ArchiveError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class ArchiveMember:
     """A regular file in an archive. Its content is only readable until the next member is requested.
 
     name: The name as text, without a leading / or ./.
@@ -215,13 +215,13 @@ class _Archive(tarfile.TarFile):
             self._source.left = None
 
 
-def members(source: Readable, format_: str) -> Iterator[Member]:
+def members(source: Readable, format_: str) -> Iterator[ArchiveMember]:
     """Yields the regular files in order. `format_` is a key of FORMATS.
 
     Raises ArchiveError. Exceptions from `source` that do not indicate a broken archive propagate unchanged.
     """
     part = FORMATS[format_]
-    unpacked = source if part is None else Unpacked(source, part)
+    unpacked = source if part is None else DecompressingReader(source, part)
     try:
         with _Archive.open(
             mode="r|",
@@ -229,14 +229,14 @@ def members(source: Readable, format_: str) -> Iterator[Member]:
             encoding="utf-8",
             errors="surrogateescape",
         ) as archive:
-            turns = Turns()
+            turns = TimeSlice()
             while (info := archive.next()) is not None:
                 turns.give()
                 archive.members = []  # tarfile would otherwise keep every header of the archive.
                 if info.isreg():
                     content = archive.extractfile(info)
                     assert content is not None
-                    yield Member(_relative_name(info.name), info.size, _headers(info.pax_headers), content)
+                    yield ArchiveMember(_relative_name(info.name), info.size, _headers(info.pax_headers), content)
     except _BROKEN as error:
         raise ArchiveError(str(error) or type(error).__name__) from None
 

@@ -23,7 +23,7 @@ class Readable(Protocol):
     def read(self, size: int = -1, /) -> bytes: ...
 
 
-class Part(Protocol):
+class Decompressor(Protocol):
     """A decompressor for one stream. `needs_input` is true if it can produce no output without more input."""
 
     @property
@@ -38,13 +38,13 @@ class Part(Protocol):
     def decompress(self, data: bytes, max_length: int) -> bytes: ...
 
 
-class Unpacked:
+class DecompressingReader:
     """A reader of decompressed data. `begin` creates the decompressor for each stream."""
 
-    def __init__(self, packed: Readable, begin: Callable[[], Part]) -> None:
+    def __init__(self, packed: Readable, begin: Callable[[], Decompressor]) -> None:
         self._packed = packed
         self._begin = begin
-        self._part: Part | None = None
+        self._part: Decompressor | None = None
         self._input = b""
         self._since_yield = 0
 
@@ -78,7 +78,7 @@ class Unpacked:
                 return piece
         return b""
 
-    def _next(self) -> Part | None:
+    def _next(self) -> Decompressor | None:
         """Returns the decompressor for the next stream, or None at the end of the file."""
         while not (rest := self._input.lstrip(b"\0")):
             if not self._fill():
@@ -114,7 +114,7 @@ class Gunzip:
         return self._zlib.decompress(self._zlib.unconsumed_tail + data, max_length)
 
 
-def bunzip() -> Part:
+def bunzip() -> Decompressor:
     """Returns a Decompressor for bzip2. Raises ImportError on builds of Python without bz2."""
     import bz2
 

@@ -19,15 +19,15 @@ from itertools import groupby
 from urllib.parse import quote, unquote_to_bytes
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
-from objstore.core.text_files import NotThisText, without_mark
+from objstore.core.text_files import TextEncodingError, without_bom
 from objstore.http.body import RequestBody
 from objstore.http.status import HTTPStatus, is_success, status_line
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.subrequest import child_environ
-from objstore.middleware.bulk.report import Report
+from objstore.middleware.bulk.report import BulkReport
 from objstore.middleware.bulk.subrequest import status_of
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 SOURCE = "BD"
 _LINE_BYTES = 4 << 10
@@ -37,7 +37,7 @@ _BLANK_LINES_MAX = 100_000
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class BulkDeleteLimits:
     """The limits of a bulk delete.
 
     names: The maximum number of names in a request.
@@ -54,19 +54,19 @@ class _TooMany(Exception):
     """The request exceeds a limit. The message is shown to the client."""
 
 
-class Deletion:
+class BulkDeletion:
     """One bulk delete, which reads the list of names and produces a BulkReport."""
 
-    def __init__(self, app: WSGIApp, environ: Environ, base: str, limits: Limits) -> None:
+    def __init__(self, app: WSGIApp, environ: Environ, base: str, limits: BulkDeleteLimits) -> None:
         """base: /v1/account as a WSGI string."""
         self._app = app
         self._environ = environ
         self._base = base
         self._limits = limits
         self._failures = 0
-        self.report = Report("delete", "Number Deleted", "Number Not Found")
+        self.report = BulkReport("delete", "Number Deleted", "Number Not Found")
 
-    def run(self, body: RequestBody) -> Report:
+    def run(self, body: RequestBody) -> BulkReport:
         report = self.report
         try:
             # Read the whole list first, so that an invalid or oversized list deletes nothing.
@@ -74,7 +74,7 @@ class Deletion:
         except _TooMany as error:
             status = HTTPStatus.REQUEST_ENTITY_TOO_LARGE if "Maximum" in str(error) else HTTPStatus.BAD_REQUEST
             report.fail(status, str(error))
-        except NotThisText as error:
+        except TextEncodingError as error:
             report.fail(HTTPStatus.BAD_REQUEST, f"The list of names cannot be read: {error}")
         except (BadRequest, ClientDisconnected, ClientTooSlow) as error:
             response = error_response(error)
@@ -86,7 +86,7 @@ class Deletion:
 
     def _conclude(self) -> None:
         report = self.report
-        if not report.fail_of_errors() and not any(report.counts.values()):
+        if not report.fail_if_errors() and not any(report.counts.values()):
             report.fail(HTTPStatus.BAD_REQUEST, "Invalid bulk delete.")
 
     def _delete_all(self, lines: Sequence[bytes]) -> None:
@@ -95,7 +95,7 @@ class Deletion:
         An error that aborts the operation is raised after the DELETEs in flight have finished and been counted.
         """
         for are_objects, some in groupby(lines, _names_object):
-            several(self._limits.concurrency if are_objects else 1, self._delete_line, list(some))
+            bounded_map(self._limits.concurrency if are_objects else 1, self._delete_line, list(some))
 
     def _delete_line(self, line: bytes) -> None:
         """Deletes one name and records the result. Raises _TooMany."""
@@ -134,16 +134,18 @@ def _names_object(line: bytes) -> bool:
 def _lines(body: RequestBody) -> Iterator[bytes]:
     """Yields the non-empty lines, stripped of surrounding whitespace.
 
-    Raises NotThisText if the body cannot be a list of names. Raises _TooMany if a line is longer than any name or there
-    are too many empty lines.
+    Raises TextEncodingError if the body cannot be a list of names. Raises _TooMany if a line is longer than any name or
+    there are too many empty lines.
     """
     is_first, blank_count = True, 0
     while line := body.readline(_LINE_BYTES):
-        name = (without_mark(line) if is_first else line).strip()
+        name = (without_bom(line) if is_first else line).strip()
         is_first = False
         if b"\r" in name:
             # This could be two names or one name with a carriage return. A wrong guess could delete the wrong object.
-            raise NotThisText("a line contains a carriage return; end lines with a newline, and write %0D in a name")
+            raise TextEncodingError(
+                "a line contains a carriage return; end lines with a newline, and write %0D in a name"
+            )
         if len(line) >= _LINE_BYTES or len(name) > _NAME_BYTES:
             raise _TooMany("Invalid File Name")
         if name:

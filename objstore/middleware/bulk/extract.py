@@ -26,9 +26,9 @@ from objstore.http.status import HTTPStatus, is_success, status_line
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.subrequest import IteratorInput, child_environ
-from objstore.middleware.bulk.archive import ArchiveError, Member, members
+from objstore.middleware.bulk.archive import ArchiveError, ArchiveMember, members
 from objstore.middleware.bulk.decompress import Readable
-from objstore.middleware.bulk.report import Report
+from objstore.middleware.bulk.report import BulkReport
 from objstore.middleware.bulk.subrequest import status_of
 from objstore.runtime import green
 
@@ -43,7 +43,7 @@ _FOR_EVERY_FILE = ("HTTP_X_OBJECT_META_", "HTTP_X_DELETE_A", "HTTP_X_DETECT_CONT
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class ExtractionLimits:
     """The limits of an extraction.
 
     containers: The maximum number of containers that a request may create.
@@ -65,7 +65,7 @@ class _Aborted(Exception):
 class Extraction:
     """One extraction, which reads an archive and produces a BulkReport."""
 
-    def __init__(self, app: WSGIApp, environ: Environ, path: ClientPath, limits: Limits) -> None:
+    def __init__(self, app: WSGIApp, environ: Environ, path: ClientPath, limits: ExtractionLimits) -> None:
         self._app = app
         self._environ = environ
         self._base = f"/{path.version}/{path.account}"
@@ -74,9 +74,9 @@ class Extraction:
         self._seen: set[str] = set()
         self._in_flight: deque[_Put] = deque()
         self._created_count = 0
-        self.report = Report("extract", "Number Files Created")
+        self.report = BulkReport("extract", "Number Files Created")
 
-    def run(self, body: Readable, format_: str) -> Report:
+    def run(self, body: Readable, format_: str) -> BulkReport:
         report = self.report
         try:
             try:
@@ -99,14 +99,14 @@ class Extraction:
 
     def _conclude(self) -> None:
         report = self.report
-        if report.fail_of_errors():
+        if report.fail_if_errors():
             return
         if report.counts["Number Files Created"]:
             report.status = status_line(HTTPStatus.CREATED)
         else:
             report.fail(HTTPStatus.BAD_REQUEST, "Invalid Tar File: No Valid Files")
 
-    def _store(self, member: Member) -> None:
+    def _store(self, member: ArchiveMember) -> None:
         name = self._under + member.name
         container, _, obj = name.partition("/")
         if not container or not obj:
@@ -137,7 +137,7 @@ class Extraction:
         path = wsgi_of(f"{self._base}/{container}")
         return status_of(self._app, child_environ(self._environ, method, path, source=SOURCE))
 
-    def _put(self, name: str, member: Member) -> None:
+    def _put(self, name: str, member: ArchiveMember) -> None:
         if member.size > _SMALL_BYTES:
             self._drain()
             content = _Content(member)
@@ -165,7 +165,7 @@ class Extraction:
             with suppress(_Aborted):
                 self._count(put.name, put.task.join())
 
-    def _send_put(self, name: str, member: Member, content: Iterable[bytes]) -> int:
+    def _send_put(self, name: str, member: ArchiveMember, content: Iterable[bytes]) -> int:
         """Sends one PUT and returns its status."""
         try:
             headers = {key: wsgi_of(value) for key, value in member.headers.items()}
@@ -193,7 +193,7 @@ class Extraction:
             raise _Aborted(HTTPStatus.BAD_REQUEST, "Max failures exceeded.")
 
 
-def _refusal(name: str, member: Member, limits: Limits) -> int | None:
+def _refusal(name: str, member: ArchiveMember, limits: ExtractionLimits) -> int | None:
     if ".." in name.split("/"):
         return HTTPStatus.BAD_REQUEST
     return HTTPStatus.REQUEST_ENTITY_TOO_LARGE if member.size > limits.file_bytes else None
@@ -214,7 +214,7 @@ class _Content:
     `failure`.
     """
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: ArchiveMember) -> None:
         self._member = member
         self.failure: Exception | None = None
 

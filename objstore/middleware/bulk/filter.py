@@ -26,7 +26,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, page
 from objstore.middleware.bulk import delete, extract
 from objstore.middleware.bulk.archive import FORMATS
-from objstore.middleware.bulk.report import TEXT, Report, report_type
+from objstore.middleware.bulk.report import TEXT, BulkReport, report_type
 
 _ARCHIVE, _DELETE = "extract-archive", "bulk-delete"
 _VERSIONS = frozenset({"v1", "v1.0"})
@@ -59,10 +59,10 @@ class Bulk:
         self._app = app
         self._now = now
         self._interval_s = settings.yield_frequency
-        self._deletion = delete.Limits(
+        self._deletion = delete.BulkDeleteLimits(
             settings.max_deletes_per_request, settings.max_failed_deletes, settings.delete_concurrency
         )
-        self._extraction = extract.Limits(
+        self._extraction = extract.ExtractionLimits(
             settings.max_containers_per_extraction, settings.max_failed_extractions, file_bytes
         )
 
@@ -91,11 +91,11 @@ class Bulk:
 
     def _delete(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         base = wsgi_of(f"/{path.version}/{path.account}")
-        deletion = delete.Deletion(self._app, environ, base, self._deletion)
+        deletion = delete.BulkDeletion(self._app, environ, base, self._deletion)
         return self._respond(environ, start_response, deletion.report, partial(deletion.run, environ["wsgi.input"]))
 
     def _respond(
-        self, environ: Environ, start_response: StartResponse, report: Report, run: Callable[[], Report]
+        self, environ: Environ, start_response: StartResponse, report: BulkReport, run: Callable[[], BulkReport]
     ) -> Iterable[bytes]:
         """Starts the response. `report` is the empty report, for early failures. The report carries the actual
         status."""

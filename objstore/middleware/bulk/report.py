@@ -21,7 +21,7 @@ TEXT, JSON, XML = "text/plain", "application/json", "application/xml"
 _OFFERED = (TEXT, JSON, XML, "text/xml")
 
 
-class Report:
+class BulkReport:
     """The result of a bulk operation. `root` is the XML root element, and `counts` are the names of the counters."""
 
     def __init__(self, root: str, *counts: str) -> None:
@@ -37,7 +37,7 @@ class Report:
         """Marks the whole operation as failed."""
         self.status, self.body = status_line(status), why
 
-    def fail_of_errors(self) -> bool:
+    def fail_if_errors(self) -> bool:
         """Returns whether there are errors, and if so sets the status: 502 if all are server errors, or else 400."""
         if self.errors:
             are_servers = all(int(status[:3]) >= HTTPStatus.INTERNAL_SERVER_ERROR for _, status in self.errors)

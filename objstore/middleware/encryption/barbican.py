@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from objstore.http.client.external import Outgoing, ServiceError
+from objstore.http.client.external import ServiceClient, ServiceError
 from objstore.http.status import HTTPStatus
 from objstore.middleware.auth.keystone.service import api_url
-from objstore.middleware.auth.keystone.tokens import Credentials
-from objstore.middleware.encryption.kmip import NoKey
+from objstore.middleware.auth.keystone.tokens import KeystoneCredentials
+from objstore.middleware.encryption.kmip import KeyUnavailable
 
 _RESPONSE_BYTES = 1 << 20
 _SECRET_BYTES = 1 << 14
@@ -34,9 +34,9 @@ class Barbican:
     admin).
     """
 
-    outgoing: Outgoing
+    outgoing: ServiceClient
     auth_url: str
-    credentials: Credentials
+    credentials: KeystoneCredentials
     endpoint: str = ""
     region: str = ""
     interface: str = "public"
@@ -44,16 +44,18 @@ class Barbican:
     def key(self, key_id: str) -> bytes:
         """Returns the payload of a secret. Raises KeyUnavailable."""
         if _ID.match(key_id) is None:
-            raise NoKey(f"{key_id[:100]!r} is not a secret id; use the UUID at the end of the secret's reference")
+            raise KeyUnavailable(
+                f"{key_id[:100]!r} is not a secret id; use the UUID at the end of the secret's reference"
+            )
         token, endpoint = self._session
         url = f"{endpoint}/secrets/{key_id}/payload"
         headers = [("X-Auth-Token", token), ("Accept", "application/octet-stream")]
         try:
             response = self.outgoing.request("GET", url, headers, limit_bytes=_SECRET_BYTES)
         except ServiceError as error:
-            raise NoKey(str(error)) from None
+            raise KeyUnavailable(str(error)) from None
         if response.status != HTTPStatus.OK:
-            raise NoKey(f"{url}: {response.status} {_MEANINGS.get(response.status, '(unexpected status)')}")
+            raise KeyUnavailable(f"{url}: {response.status} {_MEANINGS.get(response.status, '(unexpected status)')}")
         return response.body
 
     @cached_property
@@ -66,10 +68,12 @@ class Barbican:
                 "POST", url, headers, self.credentials.request(), limit_bytes=_RESPONSE_BYTES
             )
         except ServiceError as error:
-            raise NoKey(str(error)) from None
+            raise KeyUnavailable(str(error)) from None
         token = response.headers.get("x-subject-token", "")
         if response.status != HTTPStatus.CREATED or not token:
-            raise NoKey(f"{url}: {response.status} {_TOKEN_MEANINGS.get(response.status, '(no token returned)')}")
+            raise KeyUnavailable(
+                f"{url}: {response.status} {_TOKEN_MEANINGS.get(response.status, '(no token returned)')}"
+            )
         endpoint = (self.endpoint or self._endpoint_from_catalog(response.body)).rstrip("/")
         return token, endpoint if endpoint.endswith("/v1") else f"{endpoint}/v1"
 
@@ -84,10 +88,10 @@ class Barbican:
                 if endpoint["interface"] == self.interface and self._is_in_region(endpoint)
             ]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-            raise NoKey(f"{self.auth_url}: the service catalog is invalid") from None
+            raise KeyUnavailable(f"{self.auth_url}: the service catalog is invalid") from None
         if not found or not isinstance(found[0], str):
             region = f" of the region {self.region!r}" if self.region else ""
-            raise NoKey(
+            raise KeyUnavailable(
                 f"{self.auth_url}: the catalog has no {self.interface} endpoint of a {_SERVICE_TYPE} service{region}; "
                 "set barbican_endpoint"
             )

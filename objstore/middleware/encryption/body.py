@@ -11,8 +11,8 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Protocol
 
-from objstore.core.errors import WrongBody
-from objstore.http.body import RequestBody, Sink
+from objstore.core.errors import EtagMismatch
+from objstore.http.body import BodySink, RequestBody
 from objstore.middleware.encryption.crypto import KeyStream
 
 BUFFER_BYTES = 1 << 17
@@ -64,10 +64,10 @@ class EncryptingBody:
         return self._md5.hexdigest()
 
     def footers(self) -> Mapping[str, str]:
-        """Implements UploadFooters. Raises WrongBody if the plaintext does not match the client's ETag."""
+        """Implements UploadFooters. Raises EtagMismatch if the plaintext does not match the client's ETag."""
         etag = self.etag
         if self._etag and self._etag != etag:
-            raise WrongBody(self._etag, etag)
+            raise EtagMismatch(self._etag, etag)
         return self._seal(etag) if self.size else self._unsealed
 
     def read(self, size: int = -1) -> bytes:
@@ -109,7 +109,7 @@ class DecryptingBody:
         self._body = body
         self._transform = transform
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         transfer = getattr(self._body, "transfer", None)
         if transfer is not None:
             transfer(_DecryptingSink(sink, self._transform))
@@ -132,7 +132,7 @@ class _DecryptingSink:
 
     __slots__ = ("_sink", "_transform", "_buffer")
 
-    def __init__(self, sink: Sink, transform: Transform) -> None:
+    def __init__(self, sink: BodySink, transform: Transform) -> None:
         self._sink = sink
         self._transform = transform
         self._buffer: memoryview | None = None

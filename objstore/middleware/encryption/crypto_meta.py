@@ -25,7 +25,7 @@ _QUOTES = {code: quote_plus(chr(code)) for code in range(128)}
 """A faster quote_plus() for ASCII text such as this JSON. A PUT encodes five such values."""
 
 
-class Undecipherable(DomainError):
+class DecryptionError(DomainError):
     """Data cannot be decrypted: its metadata is invalid, its cipher is unknown, or its key is missing or wrong.
 
     The message never contains a key or any of the encrypted data.
@@ -78,11 +78,11 @@ class CryptoMeta:
         try:
             value = json.loads(_unquoted(text))
         except (ValueError, RecursionError):
-            raise Undecipherable("the crypto metadata is not JSON") from None
+            raise DecryptionError("the crypto metadata is not JSON") from None
         if not isinstance(value, dict):
-            raise Undecipherable("the crypto metadata is not a JSON object")
+            raise DecryptionError("the crypto metadata is not a JSON object")
         if value.get("cipher") != CIPHER:
-            raise Undecipherable(f"the cipher is {str(value.get('cipher'))[:32]!r}, expected {CIPHER!r}")
+            raise DecryptionError(f"the cipher is {str(value.get('cipher'))[:32]!r}, expected {CIPHER!r}")
         wrapped = value.get("body_key")
         return cls(
             _bytes(value["iv"], IV_BYTES) if "iv" in value else None,
@@ -92,14 +92,14 @@ class CryptoMeta:
 
 
 @dataclass(frozen=True, slots=True)
-class Sealed:
+class EncryptedValue:
     """A short encrypted value with its crypto metadata."""
 
     data: bytes
     meta: CryptoMeta
 
     @classmethod
-    def of(cls, key: bytes, plain: bytes, key_id: KeyId | None = None) -> Sealed:
+    def of(cls, key: bytes, plain: bytes, key_id: KeyId | None = None) -> EncryptedValue:
         """Encrypts `plain` with a new IV. Pass `key_id` if no other header identifies the key."""
         iv = new_iv()
         return cls(crypt(key, iv, plain), CryptoMeta(iv, key_id))
@@ -107,22 +107,22 @@ class Sealed:
     def opened(self, key: bytes) -> bytes:
         """Returns the plaintext. Raises DecryptionError if there is no IV. A wrong key is not detected here."""
         if self.meta.iv is None:
-            raise Undecipherable("the crypto metadata of a value has no iv")
+            raise DecryptionError("the crypto metadata of a value has no iv")
         return crypt(key, self.meta.iv, self.data)
 
     def dump(self) -> str:
         return f"{_base64(self.data)}; {_MARK}{self.meta.dump()}"
 
     @classmethod
-    def load(cls, text: str) -> Sealed:
+    def load(cls, text: str) -> EncryptedValue:
         """Parses a value with attached crypto metadata. Raises DecryptionError."""
         found = split(text)
         if found is None or found[1]:
-            raise Undecipherable("a value has no crypto metadata")
+            raise DecryptionError("a value has no crypto metadata")
         return found[0]
 
 
-def split(text: str) -> tuple[Sealed, str] | None:
+def split(text: str) -> tuple[EncryptedValue, str] | None:
     """Returns (encrypted value, remaining parameters), or None if the text has no crypto metadata.
 
     'BASE64; swift_meta=META; slo_etag=x' -> (EncryptedValue, '; slo_etag=x'). Raises DecryptionError.
@@ -132,9 +132,9 @@ def split(text: str) -> tuple[Sealed, str] | None:
     first, *rest = text.split(";")
     marked = [item.strip() for item in rest if item.strip().startswith(_MARK)]
     if len(marked) != 1:
-        raise Undecipherable("the crypto metadata of a value is misplaced or repeated")
+        raise DecryptionError("the crypto metadata of a value is misplaced or repeated")
     others = "".join(f";{item}" for item in rest if item.strip() != marked[0])
-    return Sealed(_bytes(first.strip()), CryptoMeta.load(marked[0].removeprefix(_MARK))), others
+    return EncryptedValue(_bytes(first.strip()), CryptoMeta.load(marked[0].removeprefix(_MARK))), others
 
 
 _USUAL = (("+", " "), ("%22", '"'), ("%3A", ":"), ("%2C", ","), ("%7B", "{"), ("%7D", "}"), ("%2F", "/"), ("%3D", "="),
@@ -154,16 +154,16 @@ def _unquoted(text: str) -> str:
 
 def _key_id(value: Any) -> KeyId:
     if not isinstance(value, dict):
-        raise Undecipherable("key_id is not a JSON object")
+        raise DecryptionError("key_id is not a JSON object")
     version, path, secret_id = (value.get(name) for name in ("v", "path", "secret_id"))
     if not isinstance(version, str) or not isinstance(path, str) or not isinstance(secret_id, str | None):
-        raise Undecipherable("v, path and secret_id of a key_id must be text")
+        raise DecryptionError("v, path and secret_id of a key_id must be text")
     return KeyId(version, path, secret_id)
 
 
 def _wrapped(value: Any) -> WrappedKey:
     if not isinstance(value, dict):
-        raise Undecipherable("body_key is not a JSON object")
+        raise DecryptionError("body_key is not a JSON object")
     return WrappedKey(_bytes(value.get("key"), KEY_BYTES), _bytes(value.get("iv"), IV_BYTES))
 
 
@@ -176,7 +176,7 @@ def _bytes(text: Any, size: int | None = None) -> bytes:
     try:
         data = b64decode(text, validate=True)
     except (ValueError, TypeError):
-        raise Undecipherable("an encrypted value is not base64") from None
+        raise DecryptionError("an encrypted value is not base64") from None
     if size is not None and len(data) != size:
-        raise Undecipherable(f"a key or IV has {len(data)} bytes, expected {size}")
+        raise DecryptionError(f"a key or IV has {len(data)} bytes, expected {size}")
     return data

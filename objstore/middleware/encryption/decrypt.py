@@ -17,15 +17,15 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.middleware.encryption.body import DecryptingBody, Transform
 from objstore.middleware.encryption.crypto import KeyStream, crypt
-from objstore.middleware.encryption.crypto_meta import CryptoMeta, Sealed, Undecipherable, split
+from objstore.middleware.encryption.crypto_meta import CryptoMeta, DecryptionError, EncryptedValue, split
 from objstore.middleware.encryption.encrypt import etag_mac
 from objstore.middleware.encryption.headers import (
     BODY_META,
     CHECKSUM,
+    ENCRYPTED_CHECKSUM,
     ETAG,
     ETAG_MAC,
     OVERRIDE_ETAG,
-    SEALED_CHECKSUM,
     SYSMETA_PREFIX,
     TRANSIENT_PREFIX,
 )
@@ -48,7 +48,7 @@ def is_encrypted(headers: list[tuple[str, str]]) -> bool:
 _PREFIXES = (SYSMETA_PREFIX, TRANSIENT_PREFIX)
 
 
-class Opened:
+class DecryptedResponse:
     """The decrypted response to a GET or HEAD, available as header_list and body(). Raises DecryptionError."""
 
     def __init__(self, answer: SubResponse, keyring: Keyring, path: ClientPath) -> None:
@@ -94,7 +94,7 @@ class Opened:
             return None
         meta = CryptoMeta.load(text)
         if meta.key_id is None or meta.iv is None or meta.body_key is None:
-            raise Undecipherable("the body's crypto metadata lacks key_id, iv or body_key")
+            raise DecryptionError("the body's crypto metadata lacks key_id, iv or body_key")
         object_key = self._keyring.object_key(meta.key_id)
         etag = _decrypt_etag(object_key, self._headers.get(_ETAG, ""), self._headers.get(_ETAG_MAC))
         self._meta = meta
@@ -113,7 +113,7 @@ class Opened:
             return MultipartStream(boundary, self._stream_at)
         found = _RANGE.match(self._headers.get("content-range", ""))
         if found is None:
-            raise Undecipherable("the partial response has no valid Content-Range")
+            raise DecryptionError("the partial response has no valid Content-Range")
         return self._stream_at(int(found[1]))
 
     def _user_metadata(self) -> list[tuple[str, str]]:
@@ -128,12 +128,12 @@ class Opened:
         text = self._headers.get(TRANSIENT_PREFIX)
         key_id = CryptoMeta.load(text).key_id if text is not None else None
         if key_id is None:
-            raise Undecipherable("the encrypted user metadata has no key id")
+            raise DecryptionError("the encrypted user metadata has no key id")
         key = self._keyring.object_key(key_id)
         return [(name, _decrypt_value(key, value)) for name, value in encrypted]
 
     def _checksum(self) -> list[tuple[str, str]]:
-        text = self._headers.get(SEALED_CHECKSUM.lower())
+        text = self._headers.get(ENCRYPTED_CHECKSUM.lower())
         if text is None:
             return []
         assert self._meta is not None and self._meta.key_id is not None
@@ -145,12 +145,12 @@ class Opened:
         text = self._headers.get(_OVERRIDE)
         if text is None:
             return []
-        with suppress(Undecipherable):
-            return [(OVERRIDE_ETAG, open_listing_etag(self._keyring, self._path, text))]
+        with suppress(DecryptionError):
+            return [(OVERRIDE_ETAG, decrypt_listing_etag(self._keyring, self._path, text))]
         return []
 
 
-def open_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
+def decrypt_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
     """Decrypts the etag column of a listing row, or the object header that overrides it, to a WSGI string.
 
     An unencrypted value is returned unchanged. `path` is any path in the container. Raises DecryptionError.
@@ -160,7 +160,7 @@ def open_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
         return text
     encrypted, others = found
     if encrypted.meta.key_id is None:
-        raise Undecipherable("the encrypted listing ETag has no key id")
+        raise DecryptionError("the encrypted listing ETag has no key id")
     assert path.account is not None and path.container is not None
     key = keyring.container_key(encrypted.meta.key_id, path.account, path.container)
     plain = encrypted.opened(key)
@@ -170,25 +170,25 @@ def open_listing_etag(keyring: Keyring, path: ClientPath, text: str) -> str:
         or plain[32:33] not in (b"", b";")
         or _has_control_characters(plain)
     ):
-        raise Undecipherable("the decrypted listing ETag is invalid; the root secret has changed")
+        raise DecryptionError("the decrypted listing ETag is invalid; the root secret has changed")
     return plain.decode("latin-1") + others
 
 
 def _decrypt_etag(object_key: bytes, text: str, mac: str | None) -> str:
-    etag = Sealed.load(text).opened(object_key).decode("latin-1")
+    etag = EncryptedValue.load(text).opened(object_key).decode("latin-1")
     if mac is not None:
         is_valid = hmac.compare_digest(etag_mac(object_key, etag), mac)
     else:
         is_valid = _MD5.match(etag) is not None
     if not is_valid:
-        raise Undecipherable("the decrypted ETag fails verification; the root secret has changed")
+        raise DecryptionError("the decrypted ETag fails verification; the root secret has changed")
     return etag
 
 
 def _decrypt_value(key: bytes, text: str) -> str:
-    plain = Sealed.load(text).opened(key)
+    plain = EncryptedValue.load(text).opened(key)
     if _has_control_characters(plain):
-        raise Undecipherable("the decrypted user metadata contains control characters; the root secret has changed")
+        raise DecryptionError("the decrypted user metadata contains control characters; the root secret has changed")
     return plain.decode("latin-1")
 
 

@@ -23,24 +23,24 @@ from objstore.http.wsgi.environ import FINISH, META_VALUE_LENGTH, UPLOAD_FOOTERS
 from objstore.http.wsgi.request import Request
 from objstore.middleware.encryption.body import EncryptingBody
 from objstore.middleware.encryption.crypto import KeyStream, crypt, mac, new_iv, new_key
-from objstore.middleware.encryption.crypto_meta import CryptoMeta, Sealed, WrappedKey
+from objstore.middleware.encryption.crypto_meta import CryptoMeta, EncryptedValue, WrappedKey
 from objstore.middleware.encryption.headers import (
     BODY_META,
     CHECKSUM,
     CHECKSUM_KEY,
+    ENCRYPTED_CHECKSUM,
     ETAG,
     ETAG_MAC,
     META_KEY,
     OVERRIDE_ETAG,
     OVERRIDE_ETAG_KEY,
     OWN_KEYS,
-    SEALED_CHECKSUM,
     USER_META_KEY,
 )
-from objstore.middleware.encryption.keyring import Keys
+from objstore.middleware.encryption.keyring import EncryptionKeys
 
 
-def encrypted_metadata(environ: Environ, keys: Keys, limits: Limits) -> Environ:
+def encrypted_metadata(environ: Environ, keys: EncryptionKeys, limits: Limits) -> Environ:
     """Returns a copy of the environ of a PUT or POST, with its user metadata encrypted.
 
     Metadata limits apply to the plaintext, which is not visible after this filter, so they are checked here. Raises
@@ -53,7 +53,7 @@ def encrypted_metadata(environ: Environ, keys: Keys, limits: Limits) -> Environ:
     for key, value in environ.items():
         if key.startswith(META_KEY) and value:
             name = f"{USER_META_KEY}_{key[len(META_KEY) :]}"
-            found[name] = Sealed.of(keys.object, value.encode("latin-1")).dump()
+            found[name] = EncryptedValue.of(keys.object, value.encode("latin-1")).dump()
             has_meta = True
         elif not key.startswith(OWN_KEYS):
             found[key] = value
@@ -62,7 +62,7 @@ def encrypted_metadata(environ: Environ, keys: Keys, limits: Limits) -> Environ:
     return found
 
 
-def encrypt_body(environ: Environ, keys: Keys) -> EncryptingBody | None:
+def encrypt_body(environ: Environ, keys: EncryptionKeys) -> EncryptingBody | None:
     """Makes an environ from encrypted_metadata() supply its body encrypted. Returns None if the body is declared
     empty."""
     if environ.get("CONTENT_LENGTH") == "0" and "HTTP_TRANSFER_ENCODING" not in environ:
@@ -76,7 +76,7 @@ def encrypt_body(environ: Environ, keys: Keys) -> EncryptingBody | None:
         found = dict(others.footers()) if others is not None else {}
         declared = found.pop(CHECKSUM, checksum)
         if declared:
-            found[SEALED_CHECKSUM] = Sealed.of(keys.object, declared.encode("latin-1")).dump()
+            found[ENCRYPTED_CHECKSUM] = EncryptedValue.of(keys.object, declared.encode("latin-1")).dump()
         row_etag = completed(found.pop(OVERRIDE_ETAG, override or etag), etag)
         return found | _body_headers(keys, key, iv, etag, row_etag)
 
@@ -93,15 +93,15 @@ def encrypt_body(environ: Environ, keys: Keys) -> EncryptingBody | None:
     return body
 
 
-def _body_headers(keys: Keys, body_key: bytes, iv: bytes, etag: str, listing_etag: str) -> dict[str, str]:
+def _body_headers(keys: EncryptionKeys, body_key: bytes, iv: bytes, etag: str, listing_etag: str) -> dict[str, str]:
     """Returns the headers of an encrypted body. `etag` is the plaintext's MD5, and `listing_etag` is a WSGI string."""
     wrap_iv = new_iv()
     wrapped = WrappedKey(crypt(keys.object, wrap_iv, body_key), wrap_iv)
     return {
-        ETAG: Sealed.of(keys.object, etag.encode()).dump(),
+        ETAG: EncryptedValue.of(keys.object, etag.encode()).dump(),
         BODY_META: CryptoMeta(iv, keys.id, wrapped).dump(),
         ETAG_MAC: etag_mac(keys.object, etag),
-        OVERRIDE_ETAG: Sealed.of(keys.container, listing_etag.encode("latin-1"), keys.id).dump(),
+        OVERRIDE_ETAG: EncryptedValue.of(keys.container, listing_etag.encode("latin-1"), keys.id).dump(),
     }
 
 

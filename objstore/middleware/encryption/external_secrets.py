@@ -17,7 +17,7 @@ from typing import ClassVar
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import setting, text
 from objstore.middleware.encryption.keyring import Keyring
-from objstore.middleware.encryption.kmip import NoKey
+from objstore.middleware.encryption.kmip import KeyUnavailable
 from objstore.middleware.encryption.root_secrets import SECRET_BYTES_MIN, RootSecretSettings, check_active, secret_ids
 
 KEY_ID = "key_id"
@@ -37,9 +37,7 @@ class ExternalSecretSettings(RootSecretSettings):
     )
 
 
-def fetched_keyring(
-    settings: ExternalSecretSettings, file: str, section: str, fetch: Callable[[str], bytes]
-) -> Keyring:
+def fetch_keyring(settings: ExternalSecretSettings, file: str, section: str, fetch: Callable[[str], bytes]) -> Keyring:
     """Fetches the keys that a section names and returns their keyring.
 
     file, section: The location of the settings, for error messages.
@@ -55,7 +53,7 @@ def fetched_keyring(
         name = KEY_ID if id_ is None else f"{KEY_ID}_{id_}"
         try:
             secret = fetch(key_id)
-        except NoKey as error:
+        except KeyUnavailable as error:
             raise ConfigError([ConfigProblem(file, section, name, "", f"a key that can be fetched: {error}")]) from None
         if len(secret) < SECRET_BYTES_MIN:
             expected = f"a key of {SECRET_BYTES_MIN} bytes or more; {key_id[:100]!r} has {len(secret)}"

@@ -26,12 +26,12 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.encryption.body import EncryptingBody
 from objstore.middleware.encryption.conditions import is_conditional, range_tag, with_macs, without_range
-from objstore.middleware.encryption.crypto_meta import Undecipherable
-from objstore.middleware.encryption.decrypt import Opened, is_encrypted
+from objstore.middleware.encryption.crypto_meta import DecryptionError
+from objstore.middleware.encryption.decrypt import DecryptedResponse, is_encrypted
 from objstore.middleware.encryption.encrypt import encrypt_body, encrypted_metadata
 from objstore.middleware.encryption.keyring import Keyring
-from objstore.middleware.encryption.listing import MARK, RowOpener
-from objstore.middleware.listing_rows import rewritten
+from objstore.middleware.encryption.listing import MARK, RowDecrypter
+from objstore.middleware.listing_rows import rewrite_listing
 
 _log = logging.getLogger("objstore.encryption")
 _WHY = "This object is encrypted and cannot be decrypted at the moment. See the server log for the reason."
@@ -61,7 +61,7 @@ class Encryption:
                 return page(HTTPStatus.INTERNAL_SERVER_ERROR, _WHY)(environ, start_response)
             if path.obj is None:
                 if method == "GET":
-                    return rewritten(self._app, environ, start_response, MARK, RowOpener(keyring, path))
+                    return rewrite_listing(self._app, environ, start_response, MARK, RowDecrypter(keyring, path))
             elif method in ("GET", "HEAD"):
                 return self._read(environ, start_response, keyring, path)
             elif method in ("PUT", "POST") and self._encrypts:
@@ -113,7 +113,7 @@ class Encryption:
                 response.close()
                 response = call(self._app, without_range(request))
                 headers, body = self._decrypt(response, keyring, path)
-        except Undecipherable as error:
+        except DecryptionError as error:
             response.close()
             _log.error("path=%r: cannot decrypt the object: %s", environ["PATH_INFO"], error)
             return page(HTTPStatus.INTERNAL_SERVER_ERROR, _WHY)(environ, start_response)
@@ -129,7 +129,7 @@ class Encryption:
         """Returns the decrypted (headers, body). Raises DecryptionError."""
         if not is_encrypted(response.header_list):
             return response.header_list, response.body
-        decrypted = Opened(response, keyring, path)
+        decrypted = DecryptedResponse(response, keyring, path)
         return decrypted.header_list, decrypted.body()
 
 

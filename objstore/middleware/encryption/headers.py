@@ -11,7 +11,7 @@ ETAG_MAC = "X-Object-Sysmeta-Crypto-Etag-Mac"
 OVERRIDE_ETAG = title(ROW_ETAG)
 """The ETag for the container listing. Other filters set it too, and their value is encrypted as it is."""
 CHECKSUM = title(BODY_CHECKSUM)
-SEALED_CHECKSUM = "X-Object-Sysmeta-Crypto-Checksum"
+ENCRYPTED_CHECKSUM = "X-Object-Sysmeta-Crypto-Checksum"
 """Replaces CHECKSUM, because a checksum of the plaintext could identify the content."""
 USER_META = "X-Object-Transient-Sysmeta-Crypto-Meta"
 """Identifies the key of all user metadata. Each value is stored under this name, a hyphen and its own name."""

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.middleware.encryption.crypto import mac
-from objstore.middleware.encryption.crypto_meta import KeyId, Undecipherable
+from objstore.middleware.encryption.crypto_meta import DecryptionError, KeyId
 
 VERSIONS = ("1", "2", "3")
 WRITTEN_VERSION = "2"
@@ -25,7 +25,7 @@ WRITTEN_VERSION = "2"
 
 
 @dataclass(frozen=True, slots=True)
-class Keys:
+class EncryptionKeys:
     """The keys for an object that is being written."""
 
     object: bytes
@@ -50,14 +50,14 @@ class Keyring:
         self._active_id = active_id
         self._version = version
 
-    def for_writing(self, path: ClientPath) -> Keys:
+    def for_writing(self, path: ClientPath) -> EncryptionKeys:
         """Returns the keys for writing the object at `path`."""
         account, container, obj = _names(path)
         secret = self._secrets[self._active_id]
         full = f"/{account}/{container}/{obj}"
         # The bug of version 1 is reproduced for reads, but never for writes.
         version = "2" if self._version == "1" and obj.startswith("/") else self._version
-        return Keys(
+        return EncryptionKeys(
             mac(secret, full.encode()),
             mac(secret, f"/{account}/{container}".encode()),
             KeyId(version, full if version == "3" else wsgi_of(full), self._active_id),
@@ -81,11 +81,11 @@ class Keyring:
 
     def _secret(self, key_id: KeyId) -> bytes:
         if key_id.version not in VERSIONS:
-            raise Undecipherable(f"the key id has version {key_id.version[:16]!r}, expected one of 1, 2, 3")
+            raise DecryptionError(f"the key id has version {key_id.version[:16]!r}, expected one of 1, 2, 3")
         secret = self._secrets.get(key_id.secret_id)
         if secret is None:
             name = "without an id" if key_id.secret_id is None else f"{key_id.secret_id[:64]!r}"
-            raise Undecipherable(f"the root secret {name} is not configured; restore it in the keymaster's settings")
+            raise DecryptionError(f"the root secret {name} is not configured; restore it in the keymaster's settings")
         return secret
 
 
@@ -112,7 +112,7 @@ def _utf8(path: str) -> bytes:
     try:
         return path.encode()
     except UnicodeEncodeError:
-        raise Undecipherable("the path of a key id is not text") from None
+        raise DecryptionError("the path of a key id is not text") from None
 
 
 def _names(path: ClientPath) -> tuple[str, str, str]:

@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from objstore.core.errors import DomainError
 from objstore.http.client.api import PeerError
 from objstore.http.client.dial import Route
-from objstore.http.client.external import Trust
+from objstore.http.client.external import ServiceTrust
 from objstore.http.transport.stream import PeerStream
 from objstore.middleware.encryption.ttlv import (
     HEAD_BYTES,
-    Item,
-    NotTtlv,
+    InvalidTtlv,
+    TtlvItem,
     enumeration,
     integer,
     parse,
@@ -46,7 +46,7 @@ _SUCCESS = 0
 _RAW = 1
 
 
-class NoKey(DomainError):
+class KeyUnavailable(DomainError):
     """A key manager did not return a key. The message names the server and the key id, but never a password or key."""
 
 
@@ -56,7 +56,7 @@ class KmipServer:
 
     host: str
     port: int
-    trust: Trust
+    trust: ServiceTrust
     username: str = ""
     password: str = field(default="", repr=False)
     timeout_s: float = 30.0
@@ -68,9 +68,9 @@ class KmipServer:
             with green.deadline(self.timeout_s):
                 return _key_of(self._request(self._get(key_id)))
         except TimedOut:
-            raise NoKey(f"{where}: no response within {self.timeout_s:g} s") from None
-        except (PeerError, NotTtlv, OSError, ValueError) as error:
-            raise NoKey(f"{where}: {error}") from None
+            raise KeyUnavailable(f"{where}: no response within {self.timeout_s:g} s") from None
+        except (PeerError, InvalidTtlv, OSError, ValueError) as error:
+            raise KeyUnavailable(f"{where}: {error}") from None
 
     def _get(self, key_id: str) -> bytes:
         header = [structure(_PROTOCOL_VERSION, integer(_MAJOR, _VERSION[0]), integer(_MINOR, _VERSION[1]))]
@@ -83,7 +83,7 @@ class KmipServer:
         item = structure(_BATCH_ITEM, enumeration(_OPERATION, _GET), payload)
         return structure(_REQUEST, structure(_REQUEST_HEADER, *header), item)
 
-    def _request(self, message: bytes) -> Item:
+    def _request(self, message: bytes) -> TtlvItem:
         """Sends a request and returns the parsed response.
 
         Raises PeerError, InvalidTtlv, OSError or TimedOut, or ValueError if a certificate file is invalid.
@@ -94,7 +94,7 @@ class KmipServer:
             head = _receive(stream, HEAD_BYTES, self.timeout_s)
             size = whole_size(head)
             if size > MESSAGE_BYTES_MAX:
-                raise NotTtlv(f"the response has {size} bytes; the limit is {MESSAGE_BYTES_MAX}")
+                raise InvalidTtlv(f"the response has {size} bytes; the limit is {MESSAGE_BYTES_MAX}")
             return parse(head + _receive(stream, size - HEAD_BYTES, self.timeout_s))
         finally:
             stream.close()
@@ -105,24 +105,24 @@ def _receive(stream: PeerStream, size: int, timeout_s: float) -> bytes:
     while len(data) < size:
         piece = stream.recv(size - len(data), timeout_s)
         if not piece:
-            raise NotTtlv(f"the response ends {size - len(data)} bytes early")
+            raise InvalidTtlv(f"the response ends {size - len(data)} bytes early")
         data += piece
     return data
 
 
-def _key_of(response: Item) -> bytes:
+def _key_of(response: TtlvItem) -> bytes:
     """Returns the key material in a response. Raises InvalidTtlv."""
     item = response.find(_BATCH_ITEM) if response.tag == _RESPONSE else None
     status = item.find(_RESULT_STATUS) if item is not None else None
     if item is None or status is None:
-        raise NotTtlv("the message is not a response with one batch item")
+        raise InvalidTtlv("the message is not a response with one batch item")
     if status.number() != _SUCCESS:
         message = item.find(_RESULT_MESSAGE)
-        raise NotTtlv(f"refused: {message.text()[:200] if message is not None else 'without a reason'!r}")
+        raise InvalidTtlv(f"refused: {message.text()[:200] if message is not None else 'without a reason'!r}")
     block = item.find(_RESPONSE_PAYLOAD, _SYMMETRIC_KEY, _KEY_BLOCK)
     if block is None:
-        raise NotTtlv("the object with this id is not a symmetric key")
+        raise InvalidTtlv("the object with this id is not a symmetric key")
     kind, material = block.find(_KEY_FORMAT), block.find(_KEY_VALUE, _KEY_MATERIAL)
     if kind is None or kind.number() != _RAW or material is None or block.find(_WRAPPING) is not None:
-        raise NotTtlv("the key is wrapped, or not in the raw format")
+        raise InvalidTtlv("the key is wrapped, or not in the raw format")
     return material.data()

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from objstore.config.settings import decimal, number, reads, setting, text
-from objstore.http.client.external import Trust
+from objstore.http.client.external import ServiceTrust
 from objstore.http.wsgi.environ import WSGIApp
-from objstore.middleware.encryption.external_secrets import ExternalSecretSettings, fetched_keyring
+from objstore.middleware.encryption.external_secrets import ExternalSecretSettings, fetch_keyring
 from objstore.middleware.encryption.keymaster import Keymaster
 from objstore.middleware.encryption.kmip import KmipServer
 from objstore.middleware.encryption.root_secrets import keymaster_settings
@@ -40,10 +40,10 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     server = KmipServer(
         settings.host,
         settings.port,
-        Trust(settings.ca_certs or None, False, settings.certfile or None, settings.keyfile or None),
+        ServiceTrust(settings.ca_certs or None, False, settings.certfile or None, settings.keyfile or None),
         settings.username,
         settings.password,
         settings.timeout,
     )
-    keyring = fetched_keyring(settings, file, SECTION, server.key)
+    keyring = fetch_keyring(settings, file, SECTION, server.key)
     return lambda app: Keymaster(app, keyring)

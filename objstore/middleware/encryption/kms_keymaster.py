@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import choice, decimal, reads, setting, text, unused
-from objstore.http.client.external import Outgoing, Trust
+from objstore.http.client.external import ServiceClient, ServiceTrust
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.middleware.auth.keystone.user_settings import KeystoneUserSettings
 from objstore.middleware.encryption.barbican import Barbican
-from objstore.middleware.encryption.external_secrets import ExternalSecretSettings, fetched_keyring
+from objstore.middleware.encryption.external_secrets import ExternalSecretSettings, fetch_keyring
 from objstore.middleware.encryption.keymaster import Keymaster
 from objstore.middleware.encryption.root_secrets import keymaster_settings
 
@@ -48,7 +48,7 @@ class KmsSettings(KeystoneUserSettings, ExternalSecretSettings):
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Keymaster]:
     settings, file = keymaster_settings(KmsSettings, SECTION, global_conf, local_conf)
     try:
-        outgoing = Outgoing(trust=Trust(settings.cafile or None), timeout_s=settings.timeout)
+        outgoing = ServiceClient(trust=ServiceTrust(settings.cafile or None), timeout_s=settings.timeout)
     except ValueError as error:
         raise ConfigError([ConfigProblem(file, SECTION, "cafile", settings.cafile, str(error))]) from None
     barbican = Barbican(
@@ -59,5 +59,5 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
         settings.barbican_region_name,
         settings.barbican_endpoint_type,
     )
-    keyring = fetched_keyring(settings, file, SECTION, barbican.key)
+    keyring = fetch_keyring(settings, file, SECTION, barbican.key)
     return lambda app: Keymaster(app, keyring)

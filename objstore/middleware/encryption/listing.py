@@ -9,8 +9,8 @@ import logging
 from typing import Any
 
 from objstore.core.names import ClientPath
-from objstore.middleware.encryption.crypto_meta import Undecipherable
-from objstore.middleware.encryption.decrypt import open_listing_etag
+from objstore.middleware.encryption.crypto_meta import DecryptionError
+from objstore.middleware.encryption.decrypt import decrypt_listing_etag
 from objstore.middleware.encryption.keyring import Keyring
 from objstore.runtime import green
 
@@ -21,7 +21,7 @@ _ROWS_AT_A_TIME = 200
 _log = logging.getLogger("objstore.encryption")
 
 
-class RowOpener:
+class RowDecrypter:
     """A callable that decrypts each row of one listing. `path` is the container's path."""
 
     def __init__(self, keyring: Keyring, path: ClientPath) -> None:
@@ -38,8 +38,8 @@ class RowOpener:
         if self._count % _ROWS_AT_A_TIME == 0:
             green.sleep(0)  # Decrypting a page of 10,000 rows would noticeably delay other requests.
         try:
-            row["hash"] = open_listing_etag(self._keyring, self._path, text)
-        except Undecipherable as error:
+            row["hash"] = decrypt_listing_etag(self._keyring, self._path, text)
+        except DecryptionError as error:
             row["hash"] = UNKNOWN
             if not self._has_failed:
                 self._has_failed = True

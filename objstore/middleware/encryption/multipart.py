@@ -14,7 +14,7 @@ import re
 from collections.abc import Callable
 
 from objstore.middleware.encryption.crypto import KeyStream
-from objstore.middleware.encryption.crypto_meta import Undecipherable
+from objstore.middleware.encryption.crypto_meta import DecryptionError
 
 HEAD_BYTES_MAX = 16384
 _RANGE = re.compile(rb"\r\ncontent-range:[ \t]*bytes[ \t]+(\d{1,20})-(\d{1,20})/", re.IGNORECASE)
@@ -66,7 +66,7 @@ class MultipartStream:
         end = self._head.find(_END_OF_HEAD, max(0, known - len(_END_OF_HEAD) + 1))
         if end < 0:
             if len(self._head) >= HEAD_BYTES_MAX:
-                raise Undecipherable("the headers of a part of a multipart response are missing or too long")
+                raise DecryptionError("the headers of a part of a multipart response are missing or too long")
             return view[len(view) :]
         head = bytes(self._head[: end + len(_END_OF_HEAD)])
         self._head.clear()
@@ -76,9 +76,9 @@ class MultipartStream:
     def _begin_part(self, head: bytes) -> None:
         found = _RANGE.search(head)
         if not head.lstrip(b"\r\n").startswith(self._delimiter + b"\r\n") or found is None:
-            raise Undecipherable("a part of a multipart response has invalid framing")
+            raise DecryptionError("a part of a multipart response has invalid framing")
         first, last = int(found[1]), int(found[2])
         if last < first:
-            raise Undecipherable("a part of a multipart response has an empty range")
+            raise DecryptionError("a part of a multipart response has an empty range")
         self._stream = self._stream_at(first)
         self._left = last - first + 1

@@ -16,7 +16,7 @@ HEAD_BYTES = 8
 _DEPTH_MAX = 16
 
 
-class NotTtlv(ValueError):
+class InvalidTtlv(ValueError):
     """The data is not the expected TTLV item. The message never quotes the data, which may be a key."""
 
 
@@ -48,7 +48,7 @@ def whole_size(head: bytes) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Item:
+class TtlvItem:
     """A TTLV item. repr() hides the value, which may be a key."""
 
     tag: int
@@ -58,15 +58,15 @@ class Item:
     def __repr__(self) -> str:
         return f"Item(tag={self.tag:06x}, kind={self.kind}, {len(self._value)} bytes)"
 
-    def items(self) -> Iterator[Item]:
+    def items(self) -> Iterator[TtlvItem]:
         """Returns the items of a structure. Raises InvalidTtlv."""
         self._require_kind(STRUCTURE)
         return _items(self._value)
 
-    def find(self, *tags: int) -> Item | None:
+    def find(self, *tags: int) -> TtlvItem | None:
         """Follows a path of tags through nested structures, taking the first match at each level. Raises
         InvalidTtlv."""
-        found: Item | None = self
+        found: TtlvItem | None = self
         for tag in tags[:_DEPTH_MAX]:
             if found is None:
                 return None
@@ -76,7 +76,7 @@ class Item:
     def number(self) -> int:
         """Returns the value of an integer or an enumeration. Raises InvalidTtlv."""
         if self.kind not in (INTEGER, ENUMERATION) or len(self._value) != 4:
-            raise NotTtlv(f"{self!r} is not a number")
+            raise InvalidTtlv(f"{self!r} is not a number")
         return int.from_bytes(self._value, "big")
 
     def text(self) -> str:
@@ -91,27 +91,27 @@ class Item:
 
     def _require_kind(self, kind: int) -> None:
         if self.kind != kind:
-            raise NotTtlv(f"{self!r} does not have the expected type {kind}")
+            raise InvalidTtlv(f"{self!r} does not have the expected type {kind}")
 
 
-def parse(message: bytes) -> Item:
+def parse(message: bytes) -> TtlvItem:
     """Parses a message, which must consist of exactly one item. Raises InvalidTtlv."""
     items = list(_items(message))
     if len(items) != 1:
-        raise NotTtlv(f"a message of {len(items)} items, expected one")
+        raise InvalidTtlv(f"a message of {len(items)} items, expected one")
     return items[0]
 
 
-def _items(data: bytes) -> Iterator[Item]:
+def _items(data: bytes) -> Iterator[TtlvItem]:
     position = 0
     while position < len(data):
         head = data[position : position + HEAD_BYTES]
         if len(head) < HEAD_BYTES:
-            raise NotTtlv("the header of an item is truncated")
+            raise InvalidTtlv("the header of an item is truncated")
         size = whole_size(head)
         length = int.from_bytes(head[4:8], "big")
         if position + size > len(data):
-            raise NotTtlv("an item is longer than its enclosing structure or message")
+            raise InvalidTtlv("an item is longer than its enclosing structure or message")
         start = position + HEAD_BYTES
-        yield Item(int.from_bytes(head[:3], "big"), head[3], data[start : start + length])
+        yield TtlvItem(int.from_bytes(head[:3], "big"), head[3], data[start : start + length])
         position += size

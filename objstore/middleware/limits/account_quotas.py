@@ -24,7 +24,7 @@ from objstore.core.http.headers import environ_key, header_name, title
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.policy import Policies
-from objstore.core.quota import Room, Usage, is_settable, limit_of
+from objstore.core.quota import QuotaAllowance, QuotaUsage, is_settable, limit_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, RESELLER, Environ, StartResponse, WSGIApp, client_path_of
@@ -109,23 +109,27 @@ class AccountQuotas:
         account = infos.account(environ, path.account, fresh=True)
         if path.obj is None:
             quota = self._remaining(account, None)
-            return None if quota.takes(Usage()) else over_quota(Request(environ), None, quota.refusal(Usage()))
+            return (
+                None if quota.takes(QuotaUsage()) else over_quota(Request(environ), None, quota.refusal(QuotaUsage()))
+            )
         container: ContainerInfo = infos.container(environ, path.account, path.container)
         quota = self._remaining(account, container)
         if environ["REQUEST_METHOD"] == "PUT":
             return upload_refusal(self._app, environ, container, quota)
         return (
-            None if quota.takes(Usage()) else over_quota(Request(environ), container.write_acl, quota.refusal(Usage()))
+            None
+            if quota.takes(QuotaUsage())
+            else over_quota(Request(environ), container.write_acl, quota.refusal(QuotaUsage()))
         )
 
-    def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> Room:
+    def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> QuotaAllowance:
         """Returns the remaining quota of the account, including its quota for the container's storage policy."""
         byte_quotas = [(limit_of(account.meta, "quota-bytes"), account.bytes_used)]
         count_quotas = [(limit_of(account.sysmeta, "quota-count"), account.object_count)]
         if container is not None and container.exists:
             byte_quotas.append(self._policy_quota(account, container.policy_index, "bytes"))
             count_quotas.append(self._policy_quota(account, container.policy_index, "count"))
-        return Room(tuple(byte_quotas), tuple(count_quotas), names=_NAMES)
+        return QuotaAllowance(tuple(byte_quotas), tuple(count_quotas), names=_NAMES)
 
     def _policy_quota(self, account: AccountInfo, index: int, unit: str) -> tuple[int | None, int]:
         """Returns (limit, used) for a storage policy in the account."""

@@ -76,7 +76,7 @@ class BackendRatelimitSettings(Settings):
         return {method: rate for method, rate in {"": getattr(self, _SUFFIX), **named}.items() if rate}
 
 
-class Clocks:
+class DriveRateLimiter:
     """A pure rate limiter that tracks, for each drive and method, the time at which the next request is allowed."""
 
     def __init__(self, rates: dict[str, float], buffer_s: float) -> None:
@@ -136,7 +136,7 @@ class BackendRatelimit:
     def _apply(self, settings: BackendRatelimitSettings) -> None:
         rates = settings.rates()
         self._limits = bool(rates)
-        self._limiter = Clocks(rates, settings.requests_per_device_rate_buffer)
+        self._limiter = DriveRateLimiter(rates, settings.requests_per_device_rate_buffer)
 
     def _reload(self) -> None:
         """Reloads the rates if the file has changed. If that fails, the current rates stay in effect."""

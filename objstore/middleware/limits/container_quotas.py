@@ -17,14 +17,14 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.quota import EXCEEDED, Room, Usage, is_settable
+from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaUsage, is_settable
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.middleware.limits.quota_body import hold_to_quota
-from objstore.middleware.limits.quota_usage import freed_by_upload, room_in
+from objstore.middleware.limits.quota_body import limit_body_to_quota
+from objstore.middleware.limits.quota_usage import freed_by_upload, remaining_quota
 
 _SET = {"HTTP_X_CONTAINER_META_QUOTA_BYTES": "bytes", "HTTP_X_CONTAINER_META_QUOTA_COUNT": "count"}
 
@@ -51,7 +51,7 @@ class ContainerQuotas:
         if environ["REQUEST_METHOD"] != "PUT":
             return None
         assert path.account is not None and path.container is not None
-        quota = room_in(environ, path.account, path.container)
+        quota = remaining_quota(environ, path.account, path.container)
         if not quota.is_limited:
             return None
         return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), quota)
@@ -64,18 +64,18 @@ def _setting_refusal(environ: Environ) -> Response | None:
     return None
 
 
-def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: Room) -> Response | None:
+def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, room: QuotaAllowance) -> Response | None:
     """Returns a 413 if a PUT exceeds the quota. A body of unknown length is limited to the remaining quota instead."""
     request = Request(environ)
     size = request.content_length
-    upload = Usage(size or 0, 1)
+    upload = QuotaUsage(size or 0, 1)
     if size is not None and room.takes(upload):
         return None
     room = room.after(freed_by_upload(app, environ, container))
     if not room.takes(upload):
         return over_quota(request, container.write_acl, room.refusal(upload))
     if size is None and room.size_bytes is not None:
-        hold_to_quota(environ, room.size_bytes, room.refusal(Usage(room.size_bytes + 1)))
+        limit_body_to_quota(environ, room.size_bytes, room.refusal(QuotaUsage(room.size_bytes + 1)))
     return None
 
 

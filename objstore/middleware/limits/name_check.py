@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote
 
 from objstore.config.boot import settings_for
-from objstore.config.settings import Kind, Settings, number, reads, setting, text
+from objstore.config.settings import Settings, SettingType, number, reads, setting, text
 from objstore.core.names import text_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
@@ -34,7 +34,7 @@ class NameCheckSettings(Settings):
     maximum_length: int = setting("255", number(1), "Maximum length of a new path, in characters.")
     forbidden_regexp: re.Pattern[str] | None = setting(
         r"/\./|/\.\./|/\.$|/\.\.$",
-        Kind(_expression, "a regular expression"),
+        SettingType(_expression, "a regular expression"),
         "A regular expression that new paths must not match.",
     )
 

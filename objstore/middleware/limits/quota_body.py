@@ -53,6 +53,6 @@ class QuotaBody:
             raise QuotaExceeded(self._allowed, self._reason)
 
 
-def hold_to_quota(environ: Environ, left_bytes: int, reason: str = EXCEEDED) -> None:
+def limit_body_to_quota(environ: Environ, left_bytes: int, reason: str = EXCEEDED) -> None:
     """Limits the body of an upload of unknown length to left_bytes."""
     environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], left_bytes, reason)

@@ -7,7 +7,7 @@ hidden versions container and the parts of its S3 multipart uploads.
 from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
-from objstore.core.quota import NO_QUOTA, Room, Usage, limit_of
+from objstore.core.quota import NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
@@ -16,7 +16,7 @@ from objstore.middleware.version_names import versions_container
 SOURCE = "QUOTA"
 
 
-def room_in(environ: Environ, account: str, container: str) -> Room:
+def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllowance:
     """Returns the remaining quota of a container, from fresh usage. Usage is not fetched if it has no quota."""
     infos: InfoService = environ[INFO]
     meta = infos.container(environ, account, container).meta
@@ -32,19 +32,19 @@ def room_in(environ: Environ, account: str, container: str) -> Room:
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
         used_bytes += infos.container(environ, account, hidden_container(container), fresh=True).bytes_used
-    return Room(((max_bytes, used_bytes),), ((max_objects, used_count),), names=("container's quota",))
+    return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=("container's quota",))
 
 
-def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> Usage:
+def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> QuotaUsage:
     """Returns the stored usage of the object that a PUT replaces. `info` describes the object's container."""
     if info.keeps_versions:
-        return Usage()
+        return QuotaUsage()
     response = _head(app, environ, "symlink=get&multipart-manifest=get")
     if UPLOAD_ID in response.headers:
         # The parts of a multipart object are deleted with it. The segments of other large objects remain.
         response = _head(app, environ, "symlink=get")
     size = response.headers.get("content-length", "")
-    return Usage(int(size), 1) if response.is_success and size.isdigit() else Usage()
+    return QuotaUsage(int(size), 1) if response.is_success and size.isdigit() else QuotaUsage()
 
 
 def _head(app: WSGIApp, environ: Environ, query: str) -> SubResponse:

@@ -23,7 +23,7 @@ from typing import ClassVar
 
 from objstore.config.boot import settings_for
 from objstore.config.errors import ConfigError, located
-from objstore.config.settings import Problem, Settings, decimal, names, number, reads, setting
+from objstore.config.settings import SettingProblem, Settings, decimal, names, number, reads, setting
 from objstore.core.names import ClientPath
 from objstore.core.rates import RateTable, wait_ms
 from objstore.http.status import BLACKLISTED, RATE_LIMITED
@@ -76,13 +76,13 @@ class RatelimitSettings(Settings):
         """Returns the rates of the options with this prefix. Raises ValueError."""
         return RateTable.of((_size(key, prefix), _rate(value)) for key, value in self._options(prefix))
 
-    def problems(self) -> Iterator[Problem]:
+    def problems(self) -> Iterator[SettingProblem]:
         for prefix in self.WILDCARDS:
             for key, value in self._options(prefix):
                 try:
                     _size(key, prefix), _rate(value)
                 except ValueError:
-                    yield Problem(key, value, f"{prefix}<objects> = <requests per second>")
+                    yield SettingProblem(key, value, f"{prefix}<objects> = <requests per second>")
 
     def _options(self, prefix: str) -> Iterator[tuple[str, str]]:
         return ((key, value) for key, value in self.extra.items() if key.startswith(prefix))

@@ -21,7 +21,7 @@ from objstore.core.errors import InvalidName
 from objstore.core.names import ClientPath
 from objstore.http.server.gateways import GATEWAY_ADDRESS
 from objstore.http.status import CLIENT_CLOSED_REQUEST
-from objstore.http.wsgi.environ import SOURCE, TRANSACTION_ID, Environ, Outcome, client_path_of
+from objstore.http.wsgi.environ import SOURCE, TRANSACTION_ID, Environ, ExchangeOutcome, client_path_of
 from objstore.wire.request import POLICY_INDEX
 
 DEFAULT_TEMPLATE = (
@@ -51,19 +51,19 @@ _SCALES = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 
 
 @dataclass(slots=True)
-class Exchange:
+class LoggedRequest:
     """The data of a finished request. `headers` are the response headers as the application returned them."""
 
     environ: Environ
     method: str
     target: str
     started_s: float
-    outcome: Outcome
+    outcome: ExchangeOutcome
     headers: list[tuple[str, str]]
 
 
 @dataclass(frozen=True, slots=True)
-class Disclosure:
+class RedactionPolicy:
     """The limits on what a log line may reveal.
 
     token_characters: The number of leading characters of a secret that are shown.
@@ -89,14 +89,14 @@ class Disclosure:
         return f"{{{'S' if self.salt else ''}{self.anonymizer}}}{digest}"
 
 
-Field = Callable[[Exchange, Disclosure], "str | None"]
+Field = Callable[[LoggedRequest, RedactionPolicy], "str | None"]
 """Returns the text of a field. The text of a raw field is not yet quoted."""
 
 
 class LineTemplate:
     """A compiled template. The constructor raises ValueError for an unknown field or form."""
 
-    def __init__(self, template: str, disclosure: Disclosure) -> None:
+    def __init__(self, template: str, disclosure: RedactionPolicy) -> None:
         form: list[str] = []
         keys: list[tuple[int, str]] = []
         fields: list[tuple[int, Field]] = []
@@ -121,7 +121,7 @@ class LineTemplate:
         places = [place for place, _ in (*keys, *fields)]
         self._order = [places.index(place) for place in range(len(places))]
 
-    def line(self, exchange: Exchange) -> str:
+    def line(self, exchange: LoggedRequest) -> str:
         disclosure = self._disclosure
         found = [*map(exchange.environ.get, self._keys), *[field(exchange, disclosure) for field in self._fields]]
         texts = [found[place] or _ABSENT for place in self._order]
@@ -137,7 +137,7 @@ def _quoted(text: str) -> str:
     return quote(text, safe=_SAFE, encoding="latin-1", errors="replace")
 
 
-def without_secrets(target: str, disclosure: Disclosure) -> str:
+def without_secrets(target: str, disclosure: RedactionPolicy) -> str:
     """Shortens the signatures and keys in a request target or URL, even if their parameter names are
     percent-encoded."""
     if "?" not in target:
@@ -169,7 +169,7 @@ def _field(name: str) -> tuple[Field, bool]:
     raise ValueError(f"{{{name}}}: {base} has only the form .anonymized")
 
 
-def _time_field(seconds_of: Callable[[Exchange], float], form: str, name: str) -> Field:
+def _time_field(seconds_of: Callable[[LoggedRequest], float], form: str, name: str) -> Field:
     if not form:
         return lambda exchange, _: f"{seconds_of(exchange):.9f}"
     if form in _SCALES:
@@ -191,23 +191,23 @@ def _header(key: str) -> Field:
     return lambda exchange, _: exchange.environ.get(key)
 
 
-def _remote_addr(exchange: Exchange, _: Disclosure) -> str | None:
+def _remote_addr(exchange: LoggedRequest, _: RedactionPolicy) -> str | None:
     """Returns the peer of the connection, which differs from client_ip behind a trusted gateway."""
     address: str | None = exchange.environ.get(GATEWAY_ADDRESS) or exchange.environ.get("REMOTE_ADDR")
     return address
 
 
-def _status(exchange: Exchange, _: Disclosure) -> str:
+def _status(exchange: LoggedRequest, _: RedactionPolicy) -> str:
     outcome = exchange.outcome
     return str(outcome.status if outcome.is_complete else CLIENT_CLOSED_REQUEST)
 
 
-def _auth_token(exchange: Exchange, disclosure: Disclosure) -> str:
+def _auth_token(exchange: LoggedRequest, disclosure: RedactionPolicy) -> str:
     token = exchange.environ.get("HTTP_X_AUTH_TOKEN") or exchange.environ.get("HTTP_X_STORAGE_TOKEN") or ""
     return disclosure.shortened(token)
 
 
-def _headers(exchange: Exchange, disclosure: Disclosure) -> str:
+def _headers(exchange: LoggedRequest, disclosure: RedactionPolicy) -> str:
     if not disclosure.headers:
         return _ABSENT
     lines = []
@@ -225,11 +225,11 @@ def _headers(exchange: Exchange, disclosure: Disclosure) -> str:
     return "\n".join(lines)
 
 
-def _policy_index(exchange: Exchange, _: Disclosure) -> str | None:
+def _policy_index(exchange: LoggedRequest, _: RedactionPolicy) -> str | None:
     return policy_index_of(exchange)
 
 
-def policy_index_of(exchange: Exchange) -> str | None:
+def policy_index_of(exchange: LoggedRequest) -> str | None:
     """Returns the storage policy index of the response, or else of the request, as untrusted text."""
     for name, value in exchange.headers:
         if len(name) == len(POLICY_INDEX) and name.lower() == POLICY_INDEX:
@@ -238,7 +238,7 @@ def policy_index_of(exchange: Exchange) -> str | None:
 
 
 def _name(part: Callable[[ClientPath], str | None]) -> Field:
-    def field(exchange: Exchange, _: Disclosure) -> str:
+    def field(exchange: LoggedRequest, _: RedactionPolicy) -> str:
         try:
             path = client_path_of(exchange.environ)
         except InvalidName:
@@ -249,7 +249,7 @@ def _name(part: Callable[[ClientPath], str | None]) -> Field:
     return field
 
 
-_TIMES: Mapping[str, Callable[[Exchange], float]] = {
+_TIMES: Mapping[str, Callable[[LoggedRequest], float]] = {
     "start_time": lambda exchange: exchange.started_s,
     "end_time": lambda exchange: exchange.started_s + exchange.outcome.elapsed_s,
 }

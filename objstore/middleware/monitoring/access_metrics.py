@@ -18,14 +18,14 @@ from collections.abc import Collection
 from objstore.core.errors import InvalidName
 from objstore.http.status import CLIENT_CLOSED_REQUEST
 from objstore.http.wsgi.environ import client_path_of
-from objstore.middleware.monitoring.access_line import Exchange, policy_index_of
+from objstore.middleware.monitoring.access_line import LoggedRequest, policy_index_of
 from objstore.runtime.telemetry.statsd import Metric, counted, timed
 
 BAD_METHOD = "BAD_METHOD"
 _POLICY_DIGITS = 4
 
 
-def metrics_of(exchange: Exchange, methods: Collection[str]) -> list[Metric]:
+def metrics_of(exchange: LoggedRequest, methods: Collection[str]) -> list[Metric]:
     """Returns the metrics of a finished client request, or [] if it names no account.
 
     methods: The methods that are reported by name.
@@ -41,7 +41,7 @@ def metrics_of(exchange: Exchange, methods: Collection[str]) -> list[Metric]:
     return found
 
 
-def _metrics_under(base: str, verb: str, exchange: Exchange) -> list[Metric]:
+def _metrics_under(base: str, verb: str, exchange: LoggedRequest) -> list[Metric]:
     outcome = exchange.outcome
     name = f"{base}.{verb}.{outcome.status if outcome.is_complete else CLIENT_CLOSED_REQUEST:d}"
     found = [timed(f"{name}.timing", outcome.elapsed_s)]
@@ -51,7 +51,7 @@ def _metrics_under(base: str, verb: str, exchange: Exchange) -> list[Metric]:
     return found
 
 
-def _kind(exchange: Exchange) -> str | None:
+def _kind(exchange: LoggedRequest) -> str | None:
     try:
         path = client_path_of(exchange.environ)
     except InvalidName:

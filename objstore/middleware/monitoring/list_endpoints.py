@@ -28,7 +28,7 @@ from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import JSON, Response, page
 from objstore.middleware.auth.operator_access import refusal
 from objstore.ring.formats.ring_file import RingFileError
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.wire.request import of_policy
 
@@ -93,7 +93,7 @@ class ListEndpoints:
         return _json(urls if version not in _V2 else {"endpoints": urls, "headers": headers})
 
 
-def _url(node: Node, partition: int, names: list[str]) -> str:
+def _url(node: ReplicaLocation, partition: int, names: list[str]) -> str:
     ip, port = node.address
     host = f"[{ip}]" if ":" in ip else ip
     return f"http://{host}:{port}" + quoted("/".join(["", node.name, str(partition), *names]))

@@ -32,12 +32,12 @@ from objstore.middleware.monitoring import node_metrics
 from objstore.middleware.monitoring.node_metrics import NodeMetrics
 from objstore.runtime import green
 from objstore.runtime.telemetry import exposition
-from objstore.runtime.telemetry.exposition import Family
+from objstore.runtime.telemetry.exposition import MetricFamily
 
 PATH = "/metrics"
 DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS)
 """The definitions of all metrics."""
-LOOK_WITHIN_S = 1.0
+NODE_TIMEOUT_S = 1.0
 """The timeout for reading the node's state, so that a stalled drive cannot block a scrape. Prometheus waits 10 s."""
 PAUSE_S = 0.001
 _TOKENS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN")
@@ -50,7 +50,7 @@ def metrics_token(secrets: HashSecrets) -> str:
     return derived_key(b"metrics\0" + secrets.prefix + b"\0" + secrets.suffix).hex()
 
 
-class Report:
+class ScrapeRenderer:
     """The renderer of the response to a scrape. `counts` is None if requests are not measured."""
 
     def __init__(self, counts: RequestCounts | None, node: NodeMetrics) -> None:
@@ -58,23 +58,23 @@ class Report:
         self._node = node
         self._threads = green.ThreadPool(1)
         self._refreshing: green.Future | None = None
-        self._last_node_families: list[Family] = []
+        self._last_node_families: list[MetricFamily] = []
 
     def text(self) -> bytes:
         return exposition.text(self._families(), _let_others_run)
 
-    def _families(self) -> Iterator[Family]:
+    def _families(self) -> Iterator[MetricFamily]:
         if self._counts is not None:
             yield from self._counts.families(_let_others_run)
         yield from self._node_families()
 
-    def _node_families(self) -> list[Family]:
+    def _node_families(self) -> list[MetricFamily]:
         """Returns the node's metrics. While a drive stalls, returns the previous values, whose age a metric reports."""
         if self._refreshing is None:
             self._refreshing = green.Future()
             green.spawn(self._refresh, self._refreshing)
         try:
-            self._refreshing.wait(LOOK_WITHIN_S)
+            self._refreshing.wait(NODE_TIMEOUT_S)
         except green.TimedOut:
             pass
         return self._last_node_families
@@ -95,7 +95,7 @@ def _let_others_run() -> None:
 class Metrics:
     """The filter. `may_see` returns whether a request is an operator's. If it is None, every client is allowed."""
 
-    def __init__(self, app: WSGIApp, report: Report, may_see: Callable[[Environ], bool] | None = None) -> None:
+    def __init__(self, app: WSGIApp, report: ScrapeRenderer, may_see: Callable[[Environ], bool] | None = None) -> None:
         self._app = app
         self._report = report
         self._may_see = may_see
@@ -119,7 +119,7 @@ class Metrics:
         return Response(HTTPStatus.OK, headers, self._report.text())
 
 
-class Operators:
+class OperatorCheck:
     """The check for access to a proxy's metrics. `app` is the rest of the pipeline, including the auth filters."""
 
     def __init__(self, app: WSGIApp, token: str) -> None:
@@ -156,4 +156,4 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     token = metrics_token(load_cluster(swift_dir).secrets)
     certificate = global_conf.get("cert_file")
     node = NodeMetrics(swift_dir, Path(certificate) if certificate else None)
-    return lambda app: Metrics(app, Report(request_counts.of_this_process(), node), Operators(app, token))
+    return lambda app: Metrics(app, ScrapeRenderer(request_counts.of_this_process(), node), OperatorCheck(app, token))

@@ -22,104 +22,108 @@ from cryptography import x509
 from objstore import __version__
 from objstore.daemon import recon
 from objstore.daemon.settings import kind_of
-from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
-from objstore.runtime.telemetry.exposition import Definition, Family
+from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
 
 T = TypeVar("T")
 _RING_SUFFIX = ".ring.gz"
 
-BUILD = Definition("objstore_build_info", "gauge", "Always 1. The label contains the running release.", ("version",))
-RING = Definition(
+BUILD = MetricDefinition(
+    "objstore_build_info", "gauge", "Always 1. The label contains the running release.", ("version",)
+)
+RING = MetricDefinition(
     "objstore_ring_version", "gauge", "Version of a ring file. It should be the same on all nodes.", ("ring",)
 )
-CERTIFICATE = Definition(
+CERTIFICATE = MetricDefinition(
     "objstore_certificate_expiry_timestamp_seconds", "gauge", "Expiry time of this server's TLS certificate."
 )
-DRIVE_SIZE = Definition("objstore_drive_size_bytes", "gauge", "Size of a drive.", ("device",))
-DRIVE_AVAILABLE = Definition("objstore_drive_available_bytes", "gauge", "Free space on a drive.", ("device",))
-DRIVE_MOUNTED = Definition(
+DRIVE_SIZE = MetricDefinition("objstore_drive_size_bytes", "gauge", "Size of a drive.", ("device",))
+DRIVE_AVAILABLE = MetricDefinition("objstore_drive_available_bytes", "gauge", "Free space on a drive.", ("device",))
+DRIVE_MOUNTED = MetricDefinition(
     "objstore_drive_mounted",
     "gauge",
     "1 if the drive is mounted and responsive, or 0 if it is not being served.",
     ("device",),
 )
-DRIVE_ERRORS = Definition(
+DRIVE_ERRORS = MetricDefinition(
     "objstore_drive_errors",
     "gauge",
     "Kernel log errors for a drive, as of the last objstore-drive-audit run.",
     ("device",),
 )
-QUARANTINED = Definition(
+QUARANTINED = MetricDefinition(
     "objstore_quarantined_items",
     "gauge",
     "Number of quarantined items, by kind (account, container or object).",
     ("kind",),
 )
-PENDINGS = Definition(
+PENDINGS = MetricDefinition(
     "objstore_async_pendings", "gauge", "Number of container updates that an object server has yet to deliver."
 )
-OLDEST_PENDING = Definition(
+OLDEST_PENDING = MetricDefinition(
     "objstore_async_pending_oldest_timestamp_seconds",
     "gauge",
     "Time of the oldest container update that could not be delivered.",
 )
-REPLICATED = Definition(
+REPLICATED = MetricDefinition(
     "objstore_replication_timestamp_seconds", "gauge", "End time of a replicator's last complete pass.", ("kind",)
 )
-PASS_STARTED = Definition(
+PASS_STARTED = MetricDefinition(
     "objstore_daemon_pass_start_timestamp_seconds",
     "gauge",
     "Start time of a daemon's last finished pass.",
     ("daemon",),
 )
-PASS_TOOK = Definition(
+PASS_TOOK = MetricDefinition(
     "objstore_daemon_pass_duration_seconds", "gauge", "Duration of a daemon's last pass.", ("daemon",)
 )
-PASS_FAILURES = Definition(
+PASS_FAILURES = MetricDefinition(
     "objstore_daemon_pass_failures", "gauge", "Number of failures in a daemon's last pass.", ("daemon",)
 )
-DONE = Definition(
+DONE = MetricDefinition(
     "objstore_daemon_items_total", "counter",
     "Items that a daemon has processed, by result (jobs, success, failures and others).",
     ("daemon", "result"),
 )  # fmt: skip
-LOOKED = Definition(
+LAST_SEEN = MetricDefinition(
     "objstore_node_seen_timestamp_seconds", "gauge",
     "Time of the last check of drives, daemons and rings. It stops while a drive is unresponsive.",
 )  # fmt: skip
-OF_EVERY_SERVER = (LOOKED, BUILD, RING, CERTIFICATE)
-OF_STORAGE_SERVERS = (
+COMMON_METRICS = (LAST_SEEN, BUILD, RING, CERTIFICATE)
+STORAGE_METRICS = (
     DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS, QUARANTINED, PENDINGS, OLDEST_PENDING, REPLICATED,
     PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE,
 )  # fmt: skip
-DEFINITIONS = (*OF_EVERY_SERVER, *OF_STORAGE_SERVERS)
+DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
 
 @dataclass(frozen=True, slots=True)
-class Storage:
+class StorageMetricSources:
     """The additional sources of a storage server's metrics. `kind` is account, container or object."""
 
     kind: str
     recon_cache: Path
-    disks: Disks
+    disks: ReconDrives
 
 
 class NodeMetrics:
     """The collector of a node's metrics. `certificate` is a PEM file, or None without TLS. A proxy has no `storage`."""
 
-    def __init__(self, swift_dir: Path, certificate: Path | None = None, storage: Storage | None = None) -> None:
+    def __init__(
+        self, swift_dir: Path, certificate: Path | None = None, storage: StorageMetricSources | None = None
+    ) -> None:
         self._swift_dir = swift_dir
         self._certificate = certificate
         self._storage = storage
         self._known: dict[Path, tuple[tuple[int, ...], Any]] = {}
 
-    def families(self) -> list[Family]:
+    def families(self) -> list[MetricFamily]:
         """Returns the current metrics, omitting those that cannot be read. A slow drive blocks the call."""
         return [*self._common_families(), *(_storage_families(self._storage) if self._storage is not None else ())]
 
-    def _common_families(self) -> Iterator[Family]:
-        last_seen, build, rings, certificate = map(Family, OF_EVERY_SERVER)
+    def _common_families(self) -> Iterator[MetricFamily]:
+        last_seen, build, rings, certificate = map(MetricFamily, COMMON_METRICS)
         last_seen.add(time.time())
         build.add(1, __version__)
         for path in sorted(self._swift_dir.glob(f"*{_RING_SUFFIX}")):
@@ -164,7 +168,7 @@ def _certificate_expiry(path: Path) -> float | None:
 # Storage servers
 
 
-def _storage_families(storage: Storage) -> Iterator[Family]:
+def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
     yield from _drive_families(storage.disks, _recon(storage, "drive"))
     known = _recon(storage, storage.kind)
     for definition, value in (
@@ -179,8 +183,8 @@ def _storage_families(storage: Storage) -> Iterator[Family]:
     yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
 
 
-def _drive_families(drives: Disks, audit: Mapping[str, Any]) -> Iterator[Family]:
-    size, available, mounted, errors = map(Family, (DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS))
+def _drive_families(drives: ReconDrives, audit: Mapping[str, Any]) -> Iterator[MetricFamily]:
+    size, available, mounted, errors = map(MetricFamily, (DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS))
     with_errors = recon.drive_errors(audit)
     try:
         usage = drives.usage()
@@ -197,10 +201,10 @@ def _drive_families(drives: Disks, audit: Mapping[str, Any]) -> Iterator[Family]
     yield from (size, available, mounted, errors)
 
 
-def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[Family]:
+def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[MetricFamily]:
     """Yields the daemon metrics. A daemon with several workers reports the earliest start, the longest pass, and
     sums."""
-    started, took, failures, done = map(Family, (PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE))
+    started, took, failures, done = map(MetricFamily, (PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE))
     by_daemon: dict[str, list[dict[str, Any]]] = {}
     for name, entry in known.items():
         if kind_of(name) == kind and isinstance(entry, dict):
@@ -219,15 +223,15 @@ def _daemon_families(kind: str, known: Mapping[str, Any]) -> Iterator[Family]:
     yield from (started, took, failures, done)
 
 
-def _recon(storage: Storage, kind: str) -> dict[str, Any]:
+def _recon(storage: StorageMetricSources, kind: str) -> dict[str, Any]:
     try:
         return recon.read(recon.recon_file(storage.recon_cache, kind))
     except OSError:
         return {}
 
 
-def _one(definition: Definition, value: object, *labels: str) -> Family:
-    family = Family(definition)
+def _one(definition: MetricDefinition, value: object, *labels: str) -> MetricFamily:
+    family = MetricFamily(definition)
     if _is_number(value):
         family.add(value, *labels)
     return family

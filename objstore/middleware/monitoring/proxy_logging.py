@@ -18,23 +18,23 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from objstore.config.boot import settings_for
-from objstore.config.settings import Kind, boolean, choice, decimal, number, reads, setting, text
+from objstore.config.settings import SettingType, boolean, choice, decimal, number, reads, setting, text
 from objstore.config.statsd import StatsdSettings, metric_prefix
-from objstore.http.body import Sink
+from objstore.http.body import BodySink
 from objstore.http.telemetry.request_counts import OTHER, S3, SWIFT, RequestCounts, of_this_process
 from objstore.http.wsgi.environ import (
     IS_S3,
     NOTE,
     RAW_TARGET,
     SOURCE,
-    Ended,
     Environ,
-    Outcome,
+    ExchangeOutcome,
+    ExchangeRecord,
     StartResponse,
     WSGIApp,
     on_finish,
 )
-from objstore.middleware.monitoring.access_line import DEFAULT_TEMPLATE, Disclosure, Exchange, LineTemplate
+from objstore.middleware.monitoring.access_line import DEFAULT_TEMPLATE, LineTemplate, LoggedRequest, RedactionPolicy
 from objstore.middleware.monitoring.access_metrics import metrics_of
 from objstore.middleware.monitoring.statsd import sender_of
 from objstore.runtime.telemetry.logs import LineRecord
@@ -48,7 +48,7 @@ _SWIFT_API = ("/v1/", "/v1.0/")
 
 
 def _template(value: str) -> str:
-    LineTemplate(value, Disclosure())
+    LineTemplate(value, RedactionPolicy())
     return value
 
 
@@ -56,13 +56,13 @@ def _header_names(value: str) -> tuple[str, ...]:
     return tuple(name.strip().lower() for name in value.split(",") if name.strip())
 
 
-def _unless_empty(kind: Kind) -> Kind:
-    return Kind(lambda value: kind.parse(value) if value else None, f"{kind.expected}, or an empty value")
+def _unless_empty(kind: SettingType) -> SettingType:
+    return SettingType(lambda value: kind.parse(value) if value else None, f"{kind.expected}, or an empty value")
 
 
-_line = Kind(_template, "a template of known fields")
-_names = Kind(_header_names, "header names separated by commas")
-_methods = Kind(
+_line = SettingType(_template, "a template of known fields")
+_names = SettingType(_header_names, "header names separated by commas")
+_methods = SettingType(
     lambda value: tuple(name.strip().upper() for name in value.split(",") if name.strip()),
     "methods separated by commas",
 )
@@ -150,7 +150,7 @@ class ProxyLogging:
         self._counts = counts
         self._is_measured = statsd is not None or counts is not None
         self._methods = frozenset(settings.log_statsd_valid_http_methods)
-        disclosure = Disclosure(
+        disclosure = RedactionPolicy(
             settings.reveal_sensitive_prefix,
             settings.log_anonymization_method.upper(),
             settings.log_anonymization_salt,
@@ -176,7 +176,7 @@ class ProxyLogging:
             exchange.headers = headers
             return start_response(status, headers, *exc_info)
 
-        def finished(outcome: Outcome) -> None:
+        def finished(outcome: ExchangeOutcome) -> None:
             exchange.outcome = outcome
             self._log(exchange)
             # Only client requests are measured, because subrequests are part of them.
@@ -190,26 +190,26 @@ class ProxyLogging:
         on_finish(environ, finished)
         return self._app(environ, start)
 
-    def _note(self, environ: Environ, ended: Ended) -> None:
+    def _note(self, environ: Environ, ended: ExchangeRecord) -> None:
         assert self._counts is not None
         self._counts.notes[_api_of(environ)](ended)
 
-    def _log(self, exchange: Exchange) -> None:
+    def _log(self, exchange: LoggedRequest) -> None:
         if self._is_measured and not self._logger.isEnabledFor(self._level):
             return
         # logger.log() would walk the stack to find the calling line, which is always this one.
         line = self._template.line(exchange)
         self._logger.handle(LineRecord(self._logger.name, self._level, line))
 
-    def _begin(self, environ: Environ) -> Exchange:
+    def _begin(self, environ: Environ) -> LoggedRequest:
         """Starts the record of a request, with copies of the values that inner filters may change in the environ."""
         target = environ.get(RAW_TARGET) or environ["PATH_INFO"]
-        return Exchange(environ, environ["REQUEST_METHOD"], target, self._now(), _NOTHING_YET, [])
+        return LoggedRequest(environ, environ["REQUEST_METHOD"], target, self._now(), _NOTHING_YET, [])
 
     def _internal(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Logs a subrequest. The server does not see it, so its body is wrapped here to observe the outcome."""
         exchange = self._begin(environ)
-        outcome = exchange.outcome = Outcome(0, 0, 0, 0.0, 0.0, True)
+        outcome = exchange.outcome = ExchangeOutcome(0, 0, 0, 0.0, 0.0, True)
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
             exchange.headers = headers
@@ -234,7 +234,7 @@ def _api_of(environ: Environ) -> str:
     return SWIFT if environ["PATH_INFO"].startswith(_SWIFT_API) else OTHER
 
 
-_NOTHING_YET = Outcome(0, 0, 0, 0.0, 0.0, False)
+_NOTHING_YET = ExchangeOutcome(0, 0, 0, 0.0, 0.0, False)
 
 
 class _Watched:
@@ -242,7 +242,7 @@ class _Watched:
 
     __slots__ = ("_body", "_outcome", "_finished")
 
-    def __init__(self, body: Any, outcome: Outcome, finished: Callable[[], None]) -> None:
+    def __init__(self, body: Any, outcome: ExchangeOutcome, finished: Callable[[], None]) -> None:
         self._body = body
         self._outcome = outcome
         self._finished: Callable[[], None] | None = finished
@@ -278,12 +278,12 @@ class _WatchedTransfer(_Watched):
     __slots__ = ("_length",)
 
     def __init__(
-        self, body: Any, outcome: Outcome, finished: Callable[[], None], headers: list[tuple[str, str]]
+        self, body: Any, outcome: ExchangeOutcome, finished: Callable[[], None], headers: list[tuple[str, str]]
     ) -> None:
         super().__init__(body, outcome, finished)
         self._length = next((int(value) for name, value in headers if name.lower() == "content-length"), 0)
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         try:
             self._body.transfer(sink)
             self._outcome.bytes_sent = self._length

@@ -22,7 +22,7 @@ from objstore.daemon import recon
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response
-from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.green import ThreadPool
 from objstore.runtime.host import procfs
@@ -31,7 +31,7 @@ _THREADS = 4
 """Further concurrent requests wait, so that a stalled drive cannot exhaust the threads of the process."""
 _DATABASE_REPLICATION = ("replication_time", "replication_stats", "replication_last")
 
-Report = Callable[[], object]
+ReconReport = Callable[[], object]
 
 
 @dataclass(frozen=True)
@@ -45,18 +45,18 @@ class ReconSettings(Settings):
     mount_check: bool = setting("yes", boolean, "Report a drive as unmounted if it is not a mount point.")
 
 
-class Reports:
+class ReconReports:
     """All reports, by their path below /recon/. Each report blocks briefly and may raise OSError."""
 
     def __init__(self, settings: ReconSettings, swift_dir: Path, clock: Clock) -> None:
         self._cache = Path(settings.recon_cache_path)
         self._devices = Path(settings.devices)
-        self._drives = Disks(self._devices, settings.mount_check)
+        self._drives = ReconDrives(self._devices, settings.mount_check)
         self._swift_dir = swift_dir
         self._clock = clock
-        self.by_path: dict[str, Report] = {**self._node_reports(), **self._daemon_reports()}
+        self.by_path: dict[str, ReconReport] = {**self._node_reports(), **self._daemon_reports()}
 
-    def _node_reports(self) -> dict[str, Report]:
+    def _node_reports(self) -> dict[str, ReconReport]:
         return {
             "version": lambda: {"version": __version__},
             "time": lambda: self._clock.now().seconds,
@@ -72,7 +72,7 @@ class Reports:
             "swiftconfmd5": lambda: _digests([self._swift_dir / "swift.conf"]),
         }
 
-    def _daemon_reports(self) -> dict[str, Report]:
+    def _daemon_reports(self) -> dict[str, ReconReport]:
         object_replication = (*_DATABASE_REPLICATION, "object_replication_time", "object_replication_last")
         found = {
             "async": self._cached("object", "async_pending", "async_pending_last"),
@@ -100,7 +100,7 @@ class Reports:
             )
         return found
 
-    def _cached(self, kind: str, *keys: str) -> Report:
+    def _cached(self, kind: str, *keys: str) -> ReconReport:
         return partial(self._from_cache, recon.recon_file(self._cache, kind), keys)
 
     @staticmethod
@@ -110,7 +110,7 @@ class Reports:
 
 
 class Recon:
-    def __init__(self, app: WSGIApp, reports: Reports, logger: logging.Logger) -> None:
+    def __init__(self, app: WSGIApp, reports: ReconReports, logger: logging.Logger) -> None:
         self._app = app
         self._reports = reports.by_path
         self._logger = logger
@@ -154,5 +154,5 @@ def _digests(files: Iterable[Path]) -> dict[str, str]:
 @reads(ReconSettings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Recon]:
     settings = settings_for(ReconSettings, global_conf, local_conf)
-    reports = Reports(settings, swift_dir_of(global_conf), SystemClock())
+    reports = ReconReports(settings, swift_dir_of(global_conf), SystemClock())
     return lambda app: Recon(app, reports, logging.getLogger("recon"))

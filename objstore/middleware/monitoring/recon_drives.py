@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from objstore.runtime.concurrency.timed_calls import of_drives
+from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk import failed_drives
 from objstore.runtime.disk.drive_guards import guard_of
 from objstore.runtime.disk.drive_health import DRIVES
@@ -22,7 +22,7 @@ DEADLINE_S = 1.5
 _OBJECTS = re.compile(r"objects(?:-(\d+))?\Z")
 
 
-class Disks:
+class ReconDrives:
     """The drives under `root`. With `mount_check`, a drive only counts as mounted if it is a mount point."""
 
     def __init__(self, root: Path, mount_check: bool) -> None:
@@ -59,7 +59,7 @@ class Disks:
         failed = {} if DRIVES.report_directory is None else failed_drives.read(DRIVES.report_directory)
         paths = {name: str(self._root / name) for name in self.names()}
         calls = {path: partial(unless_failing, name) for name, path in paths.items() if name not in failed}
-        found = of_drives(calls, DEADLINE_S)
+        found = call_on_drives(calls, DEADLINE_S)
         return {name: found.get(path) for name, path in paths.items()}
 
     def _usage(self, name: str) -> dict[str, object]:

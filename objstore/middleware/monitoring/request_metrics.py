@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any
 
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import Environ, Outcome, StartResponse, WSGIApp, on_finish
+from objstore.http.wsgi.environ import Environ, ExchangeOutcome, StartResponse, WSGIApp, on_finish
 from objstore.runtime.telemetry.statsd import Metric, Statsd, name_part, timed
 
 METHODS = frozenset(("GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "REPLICATE", "SSYNC", "UPDATE"))
@@ -36,10 +36,10 @@ class RequestMetrics:
             on_finish(environ, partial(self._report, method, environ["PATH_INFO"]))
         return self._app(environ, start_response)
 
-    def _report(self, method: str, path: str, outcome: Outcome) -> None:
+    def _report(self, method: str, path: str, outcome: ExchangeOutcome) -> None:
         self._statsd.event(*self._metrics_of(method, path, outcome))
 
-    def _metrics_of(self, method: str, path: str, outcome: Outcome) -> list[Metric]:
+    def _metrics_of(self, method: str, path: str, outcome: ExchangeOutcome) -> list[Metric]:
         # A proxy that disconnects early has read all that it needs, so that is not an error.
         is_error = outcome.status >= HTTPStatus.BAD_REQUEST and outcome.status != HTTPStatus.NOT_FOUND
         metrics = [timed(f"{self._role}.{method}{'.errors' if is_error else ''}.timing", outcome.elapsed_s)]

@@ -28,7 +28,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, JSON, TEXT, Response, page
 from objstore.middleware.auth.operator_access import refusal
 from objstore.runtime import green
-from objstore.runtime.telemetry.profiler import AlreadySampling, Sampling
+from objstore.runtime.telemetry.profiler import AlreadySampling, SamplingProfiler
 
 _SORTS = ("tottime", "cumtime", "ncalls", "name")
 _FORMATS = ("html", "text", "json", "pstats")
@@ -77,7 +77,7 @@ class Xprofile:
         except ValueError as error:
             return page(HTTPStatus.BAD_REQUEST, str(error))
         try:
-            with Sampling(self._interval_s) as sampling:
+            with SamplingProfiler(self._interval_s) as sampling:
                 self._wait(options.seconds)
         except AlreadySampling:
             return page(HTTPStatus.CONFLICT, "This worker is already being profiled. Try again later.")
@@ -105,7 +105,7 @@ def _number(value: str, name: str, most: float) -> float:
     return found
 
 
-def _render(sampling: Sampling, options: _Options) -> Response:
+def _render(sampling: SamplingProfiler, options: _Options) -> Response:
     if options.format == "pstats":
         name = {"content-disposition": 'attachment; filename="objstore.pstats"'}
         return Response(HTTPStatus.OK, {"content-type": "application/octet-stream", **name}, _dumped(sampling))
@@ -117,7 +117,7 @@ def _render(sampling: Sampling, options: _Options) -> Response:
     return _html(table)
 
 
-def _table(sampling: Sampling, options: _Options) -> str:
+def _table(sampling: SamplingProfiler, options: _Options) -> str:
     out = io.StringIO()
     print(
         f"worker {os.getpid()}: {sampling.sample_count} samples in {options.seconds:g} s; calls are samples", file=out
@@ -129,7 +129,7 @@ def _table(sampling: Sampling, options: _Options) -> str:
     return out.getvalue()
 
 
-def _as_json(sampling: Sampling, options: _Options) -> dict[str, object]:
+def _as_json(sampling: SamplingProfiler, options: _Options) -> dict[str, object]:
     rows: list[dict[str, Any]] = [
         {"file": file, "line": line, "function": name, "ncalls": row[1], "tottime": row[2], "cumtime": row[3]}
         for (file, line, name), row in sampling.rows.items()
@@ -139,7 +139,7 @@ def _as_json(sampling: Sampling, options: _Options) -> dict[str, object]:
     return {"pid": os.getpid(), "samples": sampling.sample_count, "functions": rows[: options.limit]}
 
 
-def _dumped(sampling: Sampling) -> bytes:
+def _dumped(sampling: SamplingProfiler) -> bytes:
     """Returns the profile as a pstats file. A temporary file is needed, because pstats only writes to paths."""
     with tempfile.TemporaryDirectory(prefix="objstore-profile-") as directory:
         path = os.path.join(directory, "pstats")

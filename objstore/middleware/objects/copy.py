@@ -19,7 +19,7 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, reads
 from objstore.core.errors import BadRequest, InvalidName
-from objstore.core.http.headers import OF_AN_ANSWER, environ_key, header_name, is_true, title
+from objstore.core.http.headers import RESPONSE_HEADERS, environ_key, header_name, is_true, title
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, client_path, quoted, text_of, wsgi_of
 from objstore.http.status import HTTPStatus, is_success
@@ -29,7 +29,7 @@ from objstore.http.wsgi.query import only, parameter, without
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call, child_environ
-from objstore.middleware.objects.copy_heartbeat import CopyReport, report_type
+from objstore.middleware.objects.copy_heartbeat import CopyHeartbeat, report_type
 from objstore.wire.container_update import KEPT_OVERRIDE
 
 SOURCE = "COPY"
@@ -59,7 +59,7 @@ _SOURCE_QUERY = frozenset({"multipart-manifest", "part-number", "symlink", "vers
 _LINK = frozenset({"x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag"})
 """The headers of a symlink that is copied as a symlink. The copy has the same target."""
 _SYSMETA = "x-object-sysmeta-"
-_NOT_COPIED = OF_AN_ANSWER | {
+_NOT_COPIED = RESPONSE_HEADERS | {
     "content-type",  # Merged separately, because an empty value from the client counts as absent.
     "etag",
     "x-object-manifest",
@@ -109,7 +109,7 @@ class _Refused(Exception):
         self.response = page(status, why)
 
 
-class Copy:
+class CopyFilter:
     def __init__(self, app: WSGIApp, limits: Limits) -> None:
         self._app = app
         self._size_max = limits.max_file_size
@@ -147,7 +147,7 @@ class Copy:
             response.close()
             raise
         if is_true(Request(environ).query.get("heartbeat")):
-            report = CopyReport(lambda: self._put(put, response), response.close, shown, report_type(environ))
+            report = CopyHeartbeat(lambda: self._put(put, response), response.close, shown, report_type(environ))
             return report.start(start_response)
         written = self._put(put, response)
         headers = written.header_list + (shown if written.is_success else [])
@@ -308,7 +308,7 @@ def _with_copy_allowed(start_response: StartResponse) -> StartResponse:
 
 
 @reads(CopySettings)
-def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Copy]:
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], CopyFilter]:
     settings_for(CopySettings, global_conf, local_conf)
     limits = load_cluster(swift_dir_of(global_conf)).limits
-    return lambda app: Copy(app, limits)
+    return lambda app: CopyFilter(app, limits)

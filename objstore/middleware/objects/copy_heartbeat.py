@@ -31,7 +31,7 @@ def report_type(environ: Environ) -> str:
         return _TEXT
 
 
-class CopyReport:
+class CopyHeartbeat:
     """The heartbeat response of a copy that has not run yet.
 
     write: Performs the copy.

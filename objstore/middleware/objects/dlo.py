@@ -23,7 +23,7 @@ from objstore.config.settings import Settings, decimal, number, reads, setting
 from objstore.core.errors import BadRequest
 from objstore.core.http import ranges
 from objstore.core.http.conditional import range_applies
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
 from objstore.core.row_etag import split
 from objstore.http.status import HTTPStatus
@@ -33,11 +33,11 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.listing_rows import is_json_listing
-from objstore.middleware.objects.segments.body import Pace, SegmentBody
-from objstore.middleware.objects.segments.piece import Part, Piece, SegmentFailed
+from objstore.middleware.objects.segments.body import SegmentBody, SegmentRateLimiter
+from objstore.middleware.objects.segments.piece import Part, SegmentFailed, SegmentPiece
 from objstore.middleware.objects.segments.response import LargeObject, condition_failure, conflict, partial, whole
 from objstore.middleware.objects.segments.source import SegmentSource, account_of, plain_get
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.container_update import ROW_ETAG
 
 SOURCE = "DLO"
@@ -108,7 +108,7 @@ class _Segments:
         rows = [row for row in json.loads(result.read(LISTING_BYTES_MAX)) if "name" in row]
         if rows:
             self._marker = rows[-1]["name"]
-        return several(_HEAD_CONCURRENCY, self._segment, rows) if _has_links(rows) else [
+        return bounded_map(_HEAD_CONCURRENCY, self._segment, rows) if _has_links(rows) else [
             self._segment(row) for row in rows
         ], len(rows) >= self._page_rows
 
@@ -221,9 +221,9 @@ class Dlo:
             return conflict(error)
         return Response(HTTPStatus.OK, headers, body)
 
-    def _rate_limiter(self) -> Pace:
+    def _rate_limiter(self) -> SegmentRateLimiter:
         settings = self._settings
-        return Pace(
+        return SegmentRateLimiter(
             settings.rate_limit_under_size, settings.rate_limit_after_segment, settings.rate_limit_segments_per_sec
         )
 
@@ -244,21 +244,21 @@ def _body(environ: Environ, large: LargeObject) -> Response:
     return partial(large, spans)
 
 
-def _parts(segments: list[_Segment], span: Span) -> Iterator[Part]:
+def _parts(segments: list[_Segment], span: ByteSpan) -> Iterator[Part]:
     position = 0
     for segment in segments:
         if position >= span.stop:
             return
         first, stop = max(span.start, position), min(span.stop, position + segment.size)
         if first < stop:
-            yield Piece(segment.path, segment.etag, segment.size, Span(first - position, stop - position))
+            yield SegmentPiece(segment.path, segment.etag, segment.size, ByteSpan(first - position, stop - position))
         position += segment.size
 
 
 def _whole_parts(segments: Iterator[_Segment]) -> Iterator[Part]:
     for segment in segments:
         if segment.size:
-            yield Piece(segment.path, segment.etag, segment.size, Span(0, segment.size))
+            yield SegmentPiece(segment.path, segment.etag, segment.size, ByteSpan(0, segment.size))
 
 
 def _manifest_of(headers: list[tuple[str, str]]) -> str | None:

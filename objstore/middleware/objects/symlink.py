@@ -32,7 +32,7 @@ from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.middleware.listing_rows import rewritten, taken
+from objstore.middleware.listing_rows import pop_parameters, rewrite_listing
 from objstore.middleware.version_names import VERSION_ID, parse_version_name, with_id
 from objstore.wire.container_update import ROW_ETAG
 
@@ -70,7 +70,7 @@ class SymlinkSettings(Settings):
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
+class SymlinkTarget:
     """The target of a symlink. The names are text, and `etag` is '' for a dynamic link."""
 
     account: str
@@ -81,7 +81,7 @@ class Link:
     may_be_reserved: bool
 
     @classmethod
-    def of(cls, headers: dict[str, str], own: ClientPath) -> Link | None:
+    def of(cls, headers: dict[str, str], own: ClientPath) -> SymlinkTarget | None:
         """Returns the target in a stored object's headers, or None if the object is not a symlink."""
         target = headers.get(SYS_TARGET)
         if not target:
@@ -133,7 +133,7 @@ class Symlink:
                 return self._read(environ, start_response, path)
             if path is not None and path.container is not None and method == "GET":
                 root = path.version, path.account or ""
-                return rewritten(
+                return rewrite_listing(
                     self._app, environ, start_response, b"symlink_target=", lambda row: show_target(row, *root)
                 )
         elif method in ("PUT", "POST"):
@@ -176,7 +176,7 @@ class Symlink:
         hop = environ
         for _ in range(_HOPS_MAX):
             try:
-                link = Link.of(response.headers, path)
+                link = SymlinkTarget.of(response.headers, path)
             except BadRequest:
                 response.discard()
                 raise _Refused(_text(HTTPStatus.CONFLICT, "The target of the symlink is not a valid name.")) from None
@@ -287,7 +287,7 @@ class Symlink:
         if environ_key(TARGET) in environ:
             raise _Refused(_text(HTTPStatus.BAD_REQUEST, "A PUT request is required to set a symlink target"))
         response = call(self._app, environ)
-        link = Link.of(response.headers, path) if _is_link(response.header_list) else None
+        link = SymlinkTarget.of(response.headers, path) if _is_link(response.header_list) else None
         if link is None or not response.is_success:
             start_response(response.status_line, response.header_list)
             return response.body
@@ -326,7 +326,7 @@ def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -
 
 def show_target(row: Row, version: str, account: str) -> None:
     """Converts the listing row of a link to the form that clients see."""
-    found = taken(row, _ROW_PARAMETERS)
+    found = pop_parameters(row, _ROW_PARAMETERS)
     if "symlink_target" not in found:
         return
     owner = found.get("symlink_target_account") or quoted(account)
@@ -359,7 +359,7 @@ def _link_headers(response: SubResponse) -> list[tuple[str, str]]:
     return [*found, *((shown.title(), headers[stored]) for stored, shown in _STORED.items() if stored in headers)]
 
 
-def _next_hop(hop: Environ, link: Link, path: ClientPath, next_path: str) -> Environ:
+def _next_hop(hop: Environ, link: SymlinkTarget, path: ClientPath, next_path: str) -> Environ:
     """Returns the request for the next hop. A pre-authorization for the link's path does not extend to the target."""
     child = {**hop, "PATH_INFO": wsgi_of(next_path)}
     for key in (keys.AUTHORIZE_OVERRIDE, keys.ACL, keys.PATH, "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"):
@@ -374,7 +374,7 @@ def _next_hop(hop: Environ, link: Link, path: ClientPath, next_path: str) -> Env
     return child
 
 
-def _static_problem(response: SubResponse, link: Link) -> str:
+def _static_problem(response: SubResponse, link: SymlinkTarget) -> str:
     """Returns the reason why the target of a static link does not match, or ''.
 
     A response without an ETag, such as a denial, is not a mismatch.

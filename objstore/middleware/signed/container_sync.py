@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 
 from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.settings import Kind, Settings, boolean, reads, setting
+from objstore.config.settings import Settings, SettingType, boolean, reads, setting
 from objstore.config.sync_realms import LiveRealms
 from objstore.core.errors import BadRequest
 from objstore.core.names import ClientPath, quoted, text_of
@@ -48,22 +48,22 @@ def _addresses(text: str) -> frozenset[str]:
 
 
 @dataclass(frozen=True)
-class ContainerSyncSettings(Settings):
+class ContainerSyncFilterSettings(Settings):
     allow_full_urls: bool = setting(
         "yes", boolean, "Allow full URLs on allowed_sync_hosts as sync targets, in addition to the clusters of realms."
     )
     current: tuple[str, str] | None = setting(
-        "", Kind(_current, "//realm/cluster"), "The realm and name of this cluster, as shown in /info."
+        "", SettingType(_current, "//realm/cluster"), "The realm and name of this cluster, as shown in /info."
     )
     allowed_sync_hosts: frozenset[str] = setting(
         "",
-        Kind(_addresses, "IP addresses separated by commas"),
+        SettingType(_addresses, "IP addresses separated by commas"),
         "Addresses of clusters that do not use realms. Their requests only need the container's key.",
     )
 
 
-class ContainerSync:
-    def __init__(self, app: WSGIApp, settings: ContainerSyncSettings, realms: Callable[[], Realms]) -> None:
+class ContainerSyncFilter:
+    def __init__(self, app: WSGIApp, settings: ContainerSyncFilterSettings, realms: Callable[[], Realms]) -> None:
         self._app = app
         self._allows_urls = settings.allow_full_urls
         self._key_hosts = settings.allowed_sync_hosts
@@ -144,12 +144,12 @@ def _unauthorized(path: ClientPath) -> Response:
     )
 
 
-@reads(ContainerSyncSettings)
-def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], ContainerSync]:
-    settings = settings_for(ContainerSyncSettings, global_conf, local_conf)
+@reads(ContainerSyncFilterSettings)
+def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], ContainerSyncFilter]:
+    settings = settings_for(ContainerSyncFilterSettings, global_conf, local_conf)
     live = LiveRealms(swift_dir_of(global_conf))
     capabilities.register("container_sync", realms=_realm_capabilities(live.current, settings.current))
-    return lambda app: ContainerSync(app, settings, lambda: live.current)
+    return lambda app: ContainerSyncFilter(app, settings, lambda: live.current)
 
 
 def _realm_capabilities(realms: Realms, current: tuple[str, str] | None) -> dict[str, object]:

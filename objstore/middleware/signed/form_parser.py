@@ -34,7 +34,7 @@ class FileTooLarge(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class File:
+class FormFile:
     """A file in a form. `name` is the file name that the browser sent, or '' if the user chose no file."""
 
     name: str
@@ -60,10 +60,10 @@ class Form:
         self.fields: dict[str, str] = {}
         self._parser = PushMultipartParser(_boundary(content_type), max_segment_count=FIELDS, header_charset="utf-8")
         self._events = self._parse(body)
-        self._file: File | None = None
+        self._file: FormFile | None = None
         self._is_open = False
 
-    def next_file(self) -> File | None:
+    def next_file(self) -> FormFile | None:
         """Skips the rest of the current file and returns the next one, or None at the end. Raises FormError."""
         while self._is_open:
             self._data()
@@ -71,7 +71,7 @@ class Form:
             if isinstance(event, MultipartSegment):
                 if event.filename is not None:
                     self._is_open = True
-                    return File(event.filename, event.content_type or "", event.header("Content-Encoding") or "")
+                    return FormFile(event.filename, event.content_type or "", event.header("Content-Encoding") or "")
                 self._read_field(event)
         return None
 

@@ -29,9 +29,9 @@ from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import IteratorInput, call, child_environ
-from objstore.middleware.signed.form_parser import File, FileTooLarge, Form, FormError, is_form, signed_message
-from objstore.middleware.signed.scope import signed_scope, unsigned
-from objstore.middleware.signed.tempurl import words
+from objstore.middleware.signed.form_parser import FileTooLarge, Form, FormError, FormFile, is_form, signed_message
+from objstore.middleware.signed.scope import signature_denial, signed_scope
+from objstore.middleware.signed.tempurl import word_list
 
 SOURCE = "FP"
 _VERSIONS = frozenset({"v1", "v1.0"})
@@ -43,13 +43,13 @@ _TEXT = "text/plain"
 class FormpostSettings(Settings):
     allowed_digests: tuple[str, ...] = setting(
         "sha1 sha256 sha512",
-        words(DIGEST_BYTES),
+        word_list(DIGEST_BYTES),
         "Hash algorithms that a signature may use. sha1 is only needed for old forms.",
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class FormTerms:
     """The terms of a form whose signature was verified. Sizes are in bytes, and `expires` is in Unix seconds."""
 
     redirect: str
@@ -110,7 +110,7 @@ class Formpost:
             raise _Refused(HTTPStatus.BAD_REQUEST, "no files to process", terms.redirect)
         return _form_response(terms.redirect, status, "")
 
-    def _terms(self, environ: Environ, path: ClientPath, fields: dict[str, str]) -> Terms:
+    def _terms(self, environ: Environ, path: ClientPath, fields: dict[str, str]) -> FormTerms:
         """Verifies the signature, marks the uploads as authorized and returns the terms. Raises _Refused."""
         expires, count = _number(fields, "expires", missing=0), _number(fields, "max_file_count")
         size = _number(fields, "max_file_size", missing=0)
@@ -123,9 +123,9 @@ class Formpost:
         if scope is None:
             raise _Refused(HTTPStatus.UNAUTHORIZED, "Invalid Signature")
         scope.govern(environ, ".wsgi.formpost")
-        return Terms(fields.get("redirect", ""), size, count, expires, tuple(_delete_headers(fields)))
+        return FormTerms(fields.get("redirect", ""), size, count, expires, tuple(_delete_headers(fields)))
 
-    def _store(self, environ: Environ, form: Form, file: File, terms: Terms) -> int:
+    def _store(self, environ: Environ, form: Form, file: FormFile, terms: FormTerms) -> int:
         """Uploads one file and returns the status of its PUT. Raises _Refused if the upload fails."""
         content = _Content(form, terms.max_file_size)
         name = wsgi_of(file.name)
@@ -199,7 +199,7 @@ def _joined(path: str, name: str) -> str:
 def _form_response(redirect: str, status: int, message: str) -> Response:
     if not redirect:
         if status == HTTPStatus.UNAUTHORIZED:
-            return unsigned(f"FormPost: {message}")
+            return signature_denial(f"FormPost: {message}")
         text = f"{status_line(status)}\nFormPost: {message}" if message else status_line(status)
         return Response(status, {"content-type": _TEXT}, text.encode("utf-8", "replace"))
     url = redirect + ("&" if "?" in redirect else "?") + urlencode({"status": status, "message": message})

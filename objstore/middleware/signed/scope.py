@@ -18,7 +18,7 @@ from objstore.http.wsgi.response import Response, page
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class SignatureScope:
     """The resources that a signing key covers. If `container` is None, the key covers the whole account."""
 
     account: str
@@ -32,10 +32,10 @@ class Scope:
         """
         path = client_path_of(request.environ)
         if path is None or (path.obj is None and request.environ.get(SOURCE) is None):
-            return unsigned("The signature is only valid for objects.")
+            return signature_denial("The signature is only valid for objects.")
         if path.account == self.account and self.container in (None, path.container):
             return None
-        return unsigned("The signature is not valid for this account or container.")
+        return signature_denial("The signature is not valid for this account or container.")
 
     def govern(self, environ: Environ, user: str) -> None:
         """Makes this scope authorize the request and its subrequests. `user` is shown in the access log."""
@@ -43,17 +43,19 @@ class Scope:
         environ[REMOTE_USER] = user
 
 
-def signed_scope(environ: Environ, path: ClientPath, signature: Signature, messages: Sequence[bytes]) -> Scope | None:
+def signed_scope(
+    environ: Environ, path: ClientPath, signature: Signature, messages: Sequence[bytes]
+) -> SignatureScope | None:
     """Returns the scope of the key that signed one of the messages, or None. `path` must have a container."""
     assert path.account is not None and path.container is not None
     infos = environ[INFO]
     if signature.is_of(messages, signing_keys(infos.account(environ, path.account).meta)):
-        return Scope(path.account)
+        return SignatureScope(path.account)
     container = infos.container(environ, path.account, path.container)
     if container.exists and signature.is_of(messages, signing_keys(container.meta)):
-        return Scope(path.account, path.container)
+        return SignatureScope(path.account, path.container)
     return None
 
 
-def unsigned(why: str) -> Response:
+def signature_denial(why: str) -> Response:
     return page(HTTPStatus.UNAUTHORIZED, why, {"www-authenticate": 'Swift realm="unknown"'})

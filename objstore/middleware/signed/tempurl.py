@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.config.boot import settings_for
-from objstore.config.settings import Kind, Settings, reads, setting
+from objstore.config.settings import Settings, SettingType, reads, setting
 from objstore.core.http.headers import header_name
 from objstore.core.names import ClientPath
 from objstore.core.signatures import DIGEST_BYTES, allowed_digests
@@ -33,8 +33,13 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
-from objstore.middleware.signed.scope import Scope, signed_scope, unsigned
-from objstore.middleware.signed.tempurl_signature import Link, disposition, holds_link, signed_part
+from objstore.middleware.signed.scope import SignatureScope, signature_denial, signed_scope
+from objstore.middleware.signed.tempurl_signature import (
+    TempUrlParameters,
+    disposition,
+    has_temp_url_parameters,
+    signed_part,
+)
 
 _METHODS = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE"})
 _READS = ("GET", "HEAD")
@@ -56,7 +61,7 @@ _TARGET = "content-location"
 _VERSIONS = frozenset({"v1", "v1.0"})
 
 
-def words(known: Iterable[str]) -> Kind:
+def word_list(known: Iterable[str]) -> SettingType:
     """Returns the Kind of a non-empty, space-separated subset of `known`."""
     order = tuple(known)
     by_lower = {item.lower(): item for item in order}
@@ -67,7 +72,7 @@ def words(known: Iterable[str]) -> Kind:
             raise ValueError(f"not {' '.join(wrong)}" if wrong else "the list is empty")
         return tuple(dict.fromkeys(by_lower[word.lower()] for word in text.split()))
 
-    return Kind(parse, f"one or more of {' '.join(order)}, separated by spaces")
+    return SettingType(parse, f"one or more of {' '.join(order)}, separated by spaces")
 
 
 _PATTERN = re.compile(r"[a-z0-9!#$%&'+.^_`|~-]+\*?")
@@ -81,17 +86,17 @@ def _header_patterns(text: str) -> tuple[str, ...]:
     return patterns
 
 
-_patterns = Kind(_header_patterns, "header names separated by spaces, where a trailing * matches any suffix")
+_patterns = SettingType(_header_patterns, "header names separated by spaces, where a trailing * matches any suffix")
 
 
 @dataclass(frozen=True)
 class TempurlSettings(Settings):
     methods: tuple[str, ...] = setting(
-        "GET HEAD PUT POST DELETE", words(sorted(_METHODS)), "The methods that temporary URLs may use."
+        "GET HEAD PUT POST DELETE", word_list(sorted(_METHODS)), "The methods that temporary URLs may use."
     )
     allowed_digests: tuple[str, ...] = setting(
         "sha1 sha256 sha512",
-        words(DIGEST_BYTES),
+        word_list(DIGEST_BYTES),
         "Hash algorithms that a signature may use. sha1 is only needed for old clients.",
     )
     incoming_remove_headers: tuple[str, ...] = setting(
@@ -138,10 +143,10 @@ class Tempurl:
         if "temp_url_" not in query or environ["REQUEST_METHOD"] == "OPTIONS":
             return self._app(environ, start_response)
         request = Request(environ)
-        if not holds_link(request.query):
+        if not has_temp_url_parameters(request.query):
             return self._app(environ, start_response)
         path = client_path_of(environ)
-        link = Link.parse(request.query)
+        link = TempUrlParameters.parse(request.query)
         scope = self._scope(environ, link, path) if link is not None and path is not None else None
         if link is None or scope is None:
             return _invalid(environ, start_response)
@@ -155,7 +160,7 @@ class Tempurl:
             environ[keys.TEMP_URL_PREFIX] = link.prefix
         return self._app(environ, self._with_filtered_headers(environ, start_response, link, path))
 
-    def _scope(self, environ: Environ, link: Link, path: ClientPath) -> Scope | None:
+    def _scope(self, environ: Environ, link: TempUrlParameters, path: ClientPath) -> SignatureScope | None:
         """Returns the scope of the signing key, or None if the temporary URL is not valid for this request."""
         method = environ["REQUEST_METHOD"]
         if method not in self._methods or not _is_object_or_site(path, link, method):
@@ -166,7 +171,7 @@ class Tempurl:
             return None
         return signed_scope(environ, path, link.signature, link.messages(method, environ["PATH_INFO"], path))
 
-    def _admit(self, environ: Environ, scope: Scope, path: ClientPath) -> None:
+    def _admit(self, environ: Environ, scope: SignatureScope, path: ClientPath) -> None:
         environ["QUERY_STRING"] = signed_part(environ["QUERY_STRING"])
         for key in [key for key in environ if key.startswith("HTTP_") and self._incoming.removes(header_name(key))]:
             del environ[key]
@@ -175,7 +180,7 @@ class Tempurl:
         scope.govern(environ, ".wsgi.tempurl")
 
     def _with_filtered_headers(
-        self, environ: Environ, start_response: StartResponse, link: Link, path: ClientPath
+        self, environ: Environ, start_response: StartResponse, link: TempUrlParameters, path: ClientPath
     ) -> StartResponse:
         is_read = environ["REQUEST_METHOD"] in _READS
 
@@ -188,7 +193,7 @@ class Tempurl:
         return start
 
 
-def _is_object_or_site(path: ClientPath, link: Link, method: str) -> bool:
+def _is_object_or_site(path: ClientPath, link: TempUrlParameters, method: str) -> bool:
     """Returns whether the path names an object or, for a read with a prefix, a container that staticweb may render."""
     if path.version not in _VERSIONS or path.container is None:
         return False
@@ -204,7 +209,7 @@ def _forbidden(request: Request) -> str:
 
 def _invalid(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
     """Responds with the same 401 for every cause, so that the client cannot learn which check failed."""
-    response = unsigned("Temp URL invalid")
+    response = signature_denial("Temp URL invalid")
     if environ["REQUEST_METHOD"] == "HEAD":
         response.body = b""
     return response(environ, start_response)

@@ -37,7 +37,7 @@ other than what was signed. `marker` is allowed, because staticweb listings need
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
+class TempUrlParameters:
     """The parameters of a temporary URL.
 
     expires: The expiry in Unix seconds.
@@ -55,7 +55,7 @@ class Link:
     is_inline: bool = False
 
     @classmethod
-    def parse(cls, query: Mapping[str, str]) -> Link | None:
+    def parse(cls, query: Mapping[str, str]) -> TempUrlParameters | None:
         """Parses a request's query parameters. Returns None if they do not form a valid temporary URL."""
         signature = Signature.parse(query.get(_SIGNATURE, ""))
         expires = parse_expiry(query.get(_EXPIRES, ""))
@@ -136,7 +136,7 @@ def signed_part(query: str) -> str:
     return "&".join(part for part in query.split("&") if unquote_plus(part.partition("=")[0]) not in NOT_SIGNED)
 
 
-def holds_link(query: Mapping[str, str]) -> bool:
+def has_temp_url_parameters(query: Mapping[str, str]) -> bool:
     """Returns whether the request presents a temporary URL. Such a request is refused if the URL is not valid."""
     return _SIGNATURE in query or _EXPIRES in query
 
@@ -153,7 +153,7 @@ def parse_expiry(text: str) -> int | None:
     return None
 
 
-def disposition(link: Link, name: str, headers: list[tuple[str, str]]) -> list[tuple[str, str]]:
+def disposition(link: TempUrlParameters, name: str, headers: list[tuple[str, str]]) -> list[tuple[str, str]]:
     """Returns the response headers of a read with Content-Disposition and Expires set for the temporary URL.
 
     The URL's parameters take precedence over the object's own Content-Disposition. Without either, the object is

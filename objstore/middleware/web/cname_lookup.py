@@ -19,12 +19,12 @@ from dataclasses import dataclass
 
 from objstore.cache.memory import MemoryCache
 from objstore.config.boot import settings_for
-from objstore.config.settings import Kind, Settings, decimal, names, number, reads, setting
+from objstore.config.settings import Settings, SettingType, decimal, names, number, reads, setting
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import CACHE, CLIENT_HOST, CacheService, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response, plain
-from objstore.runtime.net.dns_query import PORT, Alias, CannotAsk, Server, alias_of, system_servers
+from objstore.runtime.net.dns_query import PORT, Alias, DnsQueryFailed, Server, alias_of, system_servers
 
 _LONGEST_S, _SHORTEST_S, _NEGATIVE_TTL_S = 3600, 1, 30
 _IN_FLIGHT_MAX = 64
@@ -57,14 +57,14 @@ class CnameLookupSettings(Settings):
     lookup_depth: int = setting("1", number(1, 10), "Maximum length of a chain of CNAME records.")
     nameservers: tuple[Server, ...] = setting(
         "",
-        Kind(_servers, "addresses, each with :port if it is not 53"),
+        SettingType(_servers, "addresses, each with :port if it is not 53"),
         "The name servers to query. If empty, the system's name servers are used.",
     )
     lookup_timeout: float = setting("2", decimal(0.001, 60), "Seconds to wait for each name server.")
 
 
 Lookup = Callable[[str], Alias]
-"""Returns the CNAME of a name. Raises CannotAsk."""
+"""Returns the CNAME of a name. Raises DnsQueryFailed."""
 
 
 class CnameLookup:
@@ -104,7 +104,7 @@ class CnameLookup:
                     return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many names are being looked up.")
                 try:
                     known = self._query(cache, name)
-                except CannotAsk as error:
+                except DnsQueryFailed as error:
                     _log.warning("host=%r name=%r error=%s: DNS lookup failed", host, name, error)
                     return plain(HTTPStatus.SERVICE_UNAVAILABLE, f"The name {host} cannot be looked up now.")
             if not known or known == name or not _IS_HOST(known):
@@ -115,7 +115,7 @@ class CnameLookup:
         return _refusal(host)
 
     def _query(self, cache: CacheService, name: str) -> str:
-        """Queries DNS for the CNAME of a name and caches the result. Raises CannotAsk."""
+        """Queries DNS for the CNAME of a name and caches the result. Raises DnsQueryFailed."""
         self._in_flight += 1
         try:
             alias = self._lookup(name)

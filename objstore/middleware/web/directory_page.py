@@ -29,7 +29,7 @@ _DIRECTORY_TYPE = "application/directory"
 
 
 @dataclass(frozen=True, slots=True)
-class Web:
+class SiteConfig:
     """The website configuration of a container (X-Container-Meta-Web-…), with values as text."""
 
     index: str = ""
@@ -41,7 +41,7 @@ class Web:
     directory_type: str = _DIRECTORY_TYPE
 
     @classmethod
-    def of(cls, metadata: Mapping[str, str]) -> Web | None:
+    def of(cls, metadata: Mapping[str, str]) -> SiteConfig | None:
         """Returns the configuration, or None if the container is not a site.
 
         metadata: The container's metadata, with lower-case names without their prefix, and values as text.
@@ -62,7 +62,7 @@ class Web:
 
 
 @dataclass(frozen=True, slots=True)
-class Directory:
+class DirectoryPage:
     """The context of one page of a directory listing.
 
     title: The displayed path, as text.
@@ -78,7 +78,7 @@ class Directory:
     has_parent: bool = True
 
 
-def render(web: Web, directory: Directory, rows: Iterable[Mapping[str, Any]]) -> str:
+def render(web: SiteConfig, directory: DirectoryPage, rows: Iterable[Mapping[str, Any]]) -> str:
     """Returns the HTML page for the rows of a JSON listing that was requested with the delimiter /."""
     shown = web.label.rstrip("/") + "/" + directory.prefix if web.label else directory.title
     title = escape(f"Listing of {shown}")
@@ -101,7 +101,7 @@ def render(web: Web, directory: Directory, rows: Iterable[Mapping[str, Any]]) ->
     )
 
 
-def _style(web: Web, directory: Directory) -> str:
+def _style(web: SiteConfig, directory: DirectoryPage) -> str:
     if not web.css:
         return f"  <style>\n{_STYLE}  </style>\n"
     link = quote(web.css, safe=_URL)

@@ -22,7 +22,7 @@ from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
-from objstore.config.settings import Kind, Settings, reads, setting
+from objstore.config.settings import Settings, SettingType, reads, setting
 from objstore.core.errors import BodyTooLarge, InvalidName
 from objstore.core.http.headers import is_true
 from objstore.core.names import ClientPath, text_of, wsgi_of
@@ -43,7 +43,7 @@ from objstore.http.wsgi.environ import (
 )
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.middleware.web.directory_page import Directory, Web, render
+from objstore.middleware.web.directory_page import DirectoryPage, SiteConfig, render
 
 SOURCE = "SW"
 _LISTING_BYTES = 64 << 20
@@ -69,7 +69,7 @@ def _url_base(text: str) -> str:
 class StaticwebSettings(Settings):
     url_base: str = setting(
         "",
-        Kind(_url_base, "an empty value, https: or https://host"),
+        SettingType(_url_base, "an empty value, https: or https://host"),
         "The scheme, or scheme and host, of redirects. Set it if a gateway in front of the proxy changes either.",
     )
 
@@ -91,7 +91,7 @@ class Staticweb:
         start_response(response.status_line, response.header_list)
         return response.body
 
-    def _visit(self, environ: Environ) -> Visit | None:
+    def _visit(self, environ: Environ) -> SiteRequest | None:
         """Returns the SiteRequest for a request, or None if the client is not a visitor or the container is not a
         site."""
         if environ["REQUEST_METHOD"] not in ("GET", "HEAD") or S3_REQUEST in environ:
@@ -105,15 +105,15 @@ class Staticweb:
         info = environ[INFO].container(environ, path.account, path.container)
         if not info.exists:
             return None
-        web = Web.of({name: _text(value) for name, value in info.meta.items() if name.startswith("web-")})
-        return Visit(self._app, environ, path, web, self._url_base, self._page_rows) if web is not None else None
+        web = SiteConfig.of({name: _text(value) for name, value in info.meta.items() if name.startswith("web-")})
+        return SiteRequest(self._app, environ, path, web, self._url_base, self._page_rows) if web is not None else None
 
 
-class Visit:
+class SiteRequest:
     """One request for a page of a site."""
 
     def __init__(
-        self, app: WSGIApp, environ: Environ, path: ClientPath, web: Web, url_base: str, page_rows: int
+        self, app: WSGIApp, environ: Environ, path: ClientPath, web: SiteConfig, url_base: str, page_rows: int
     ) -> None:
         self._app = app
         self._environ = environ
@@ -170,7 +170,7 @@ class Visit:
         headers = {"content-type": _HTML, "content-length": str(len(text))}
         return Response(HTTPStatus.OK, headers, b"" if self._environ["REQUEST_METHOD"] == "HEAD" else text)
 
-    def _directory_page(self, rows: list[dict[str, object]], given: dict[str, str]) -> Directory:
+    def _directory_page(self, rows: list[dict[str, object]], given: dict[str, str]) -> DirectoryPage:
         prefix = self._environ.get(TEMP_URL_PREFIX)
         is_by_link = prefix is not None
         signed = {name: given[name] for name in _SIGNED if name in given} if is_by_link else {}
@@ -178,7 +178,7 @@ class Visit:
         last = str(rows[-1].get("subdir") or rows[-1].get("name")) if len(rows) >= self._page_rows else ""
         title = f"{self._root}/{self._name}"
         has_parent = not is_by_link or len(self._name) > len(prefix or "")
-        return Directory(title, self._name, query, last, has_parent)
+        return DirectoryPage(title, self._name, query, last, has_parent)
 
     def _missing(self) -> Response | SubResponse:
         return self._error(Response(HTTPStatus.NOT_FOUND, {"content-type": _HTML}, b"<html><h1>Not Found</h1></html>"))

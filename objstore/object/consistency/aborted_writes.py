@@ -20,39 +20,39 @@ from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.consistency.late_writes import is_stored
-from objstore.object.consistency.write_notes import Notes, key
+from objstore.object.consistency.write_notes import WriteNotes, key
 from objstore.object.context import ObjectContext
-from objstore.replication.objects.ssync_sender import Source
+from objstore.replication.objects.ssync_sender import SsyncSource
 from objstore.runtime import green
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.replica import OpenReplica
-from objstore.wire.consistency.promise import Passage
+from objstore.wire.consistency.promise import WritePropagation
 
-WITHDRAWN_S = 5.0
+ABORTED_S = 5.0
 """The time allowed for the write to arrive with its new timestamp."""
 _POLL_S = 0.02
 _ABORTED, _RECEIVED, _PUSHED = "aborted until", "times received", "pushed to"
 
 
-class Withdrawals:
+class AbortedWrites:
     """The server's aborted writes. It must be created before the workers are forked."""
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._notes = Notes()
+        self._notes = WriteNotes()
 
-    def withdraw(self, address: ObjectAddress, stamp: Timestamp, devices: Iterable[int]) -> Passage:
+    def withdraw(self, address: ObjectAddress, stamp: Timestamp, devices: Iterable[int]) -> WritePropagation:
         """Aborts a write. Returns whether it was received by replication, and to which of `devices` it was pushed."""
         notes = self._notes
-        notes[key(address, stamp, _ABORTED)] = self._context.clock.monotonic() + WITHDRAWN_S
+        notes[key(address, stamp, _ABORTED)] = self._context.clock.monotonic() + ABORTED_S
         pushed = frozenset(device for device in devices if notes[key(address, stamp, _PUSHED, device)])
-        return Passage(notes[key(address, stamp, _RECEIVED)] > 0, pushed)
+        return WritePropagation(notes[key(address, stamp, _RECEIVED)] > 0, pushed)
 
-    def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+    def wrap_replicated(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
         """Wraps the handlers of replicated writes, by method, so that they raise Promised for an aborted write."""
         return {method: self._accepting(handler) for method, handler in handlers.items()}
 
-    def giving(self, source: Source, address: ObjectAddress, device: int) -> Source:
+    def giving(self, source: SsyncSource, address: ObjectAddress, device: int) -> SsyncSource:
         """Wraps the source of a session that pushes this object to the given drive."""
         return _AbortAwareSource(self, source, address, device)
 
@@ -86,8 +86,8 @@ class Withdrawals:
 class _AbortAwareSource:
     """An SsyncSource that does not send an aborted write, but waits for its replacement."""
 
-    withdrawals: Withdrawals
-    source: Source
+    withdrawals: AbortedWrites
+    source: SsyncSource
     address: ObjectAddress
     device: int
 

@@ -22,12 +22,12 @@ from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
-from objstore.object.consistency.write_notes import Notes, key
+from objstore.object.consistency.write_notes import WriteNotes, key
 from objstore.object.context import ObjectContext
-from objstore.object.updates.container_updates import MoreHeaders, Report, container_replicas
+from objstore.object.updates.container_updates import MoreHeaders, RowUpdate, container_replicas
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire import update_targets
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_read import CHANGED
@@ -42,13 +42,13 @@ class LateWrites:
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._notes = Notes()
+        self._notes = WriteNotes()
 
-    def of_copies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+    def wrap_replicated(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
         """Wraps the handlers of replicated writes, by method."""
         return {method: self._remembering(handler) for method, handler in handlers.items()}
 
-    def of_proxies(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
+    def wrap_proxied(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
         """Wraps the handlers of writes from proxies, by method.
 
         A proxy repeats a POST if other replicas lacked the object, and that repetition counts as late too.
@@ -76,7 +76,7 @@ class LateWrites:
         return handle
 
     def _late(self, request: Request, refusal: Response) -> Response:
-        is_last = Order.of(request.header) is Order.LAST
+        is_last = WriteOrder.of(request.header) is WriteOrder.LAST
         was_replicated = is_last and self._notes[self._key(request)]
         if not (was_replicated or (is_last and _is_deleted_later(request, refusal)) or is_true(request.header(AGAIN))):
             return refusal
@@ -94,7 +94,7 @@ class LateWrites:
         _, stored = self._context.stat(address)
         if stored.timestamp is None or stored.timestamp < request.timestamp():
             return update_targets.listed(())
-        reports = [Report(_row(path, address.policy_index, stored), container_replicas(request, path))]
+        reports = [RowUpdate(_row(path, address.policy_index, stored), container_replicas(request, path))]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=True)
 
     def _key(self, request: Request) -> int:

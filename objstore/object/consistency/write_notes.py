@@ -15,7 +15,7 @@ _SLOTS = 1 << 15
 _BYTES = 8
 
 
-class Notes:
+class WriteNotes:
     """A mapping from key() to a number, with 0 for missing keys. It must be created before the workers are forked."""
 
     def __init__(self) -> None:

@@ -12,26 +12,26 @@ from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.peers.failure import NodeFailure
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.objects.drive_source import DeviceSource
+from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, differing
-from objstore.replication.objects.ssync_sender import InBandSender, Subject
-from objstore.ring.model import Node
+from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.replica import body_bytes, inventory
 from objstore.wire.consistency import backfill
 
 
-class CatchUpHandler:
+class BackfillHandler:
     """The handler of backfill requests. It pushes only small differences, and leaves large ones to the replicator."""
 
     def __init__(
         self,
         context: ObjectContext,
-        places: PartitionPlaces,
+        places: PartitionDirectories,
         calls: ReplicateCalls,
-        sender: InBandSender,
+        sender: SsyncSender,
     ) -> None:
         self._context = context
         self._places = places
@@ -42,20 +42,20 @@ class CatchUpHandler:
         """Handles a request. Raises BadRequest, UnknownPolicy or DeviceUnavailable."""
         device = request.backend_path(2, 2).device
         policy_index = self._context.policy_index(request)
-        target, partitions = backfill.asked(request.header, request.body.read(backfill.BYTES_MAX + 1))
-        until_s = green.monotonic() + backfill.ANSWER_S
+        target, partitions = backfill.parse_request(request.header, request.body.read(backfill.BYTES_MAX + 1))
+        until_s = green.monotonic() + backfill.TIME_BUDGET_S
         check = partial(self._context.threads.check, device)
         done = []
         for partition in partitions:
             node = self._context.placement.established_primary(policy_index, partition, target)
-            subject = Subject(policy_index, str(partition))
+            subject = SsyncPartition(policy_index, str(partition))
             if node is not None and unless_stalled(partial(self._push_partition, node, device, subject), check):
                 done.append(partition)
             if green.monotonic() > until_s:
                 break
         return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(done))
 
-    def _push_partition(self, node: Node, device: str, subject: Subject) -> bool:
+    def _push_partition(self, node: ReplicaLocation, device: str, subject: SsyncPartition) -> bool:
         """Pushes a partition to a replica, and returns whether that replica now has everything that this drive has."""
         context, threads = self._context, self._context.threads
         path = self._places.path(device, subject.policy_index, subject.partition)
@@ -73,7 +73,7 @@ class CatchUpHandler:
                 return False
             if not replicas:
                 return True
-            source = DeviceSource(context.engine, self._places, context.secrets, threads, device, subject)
+            source = DriveSource(context.engine, self._places, context.secrets, threads, device, subject)
             return self._sender.synchronise(node, subject, replicas, source).failure is None
         except (DomainError, OSError) as error:
             context.logger.warning("device=%s partition=%s: backfill failed: %s", device, subject.partition, error)

@@ -15,9 +15,9 @@ from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response
 from objstore.http.wsgi.subrequest import BytesInput
-from objstore.runtime.concurrency.bounded_map import several
-from objstore.runtime.concurrency.time_slice import Turns
-from objstore.wire.batch import QUESTION_BYTES, Answered, Item, answer, parse_question
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.concurrency.time_slice import TimeSlice
+from objstore.wire.batch import REQUEST_BYTES, BatchItem, BatchItemResponse, encode_response, parse_request
 
 _NOT_SHARED = ("CONTENT_LENGTH", "CONTENT_TYPE", "HTTP_TRANSFER_ENCODING", "HTTP_EXPECT")
 AT_ONCE = 32
@@ -37,18 +37,18 @@ class BatchHandler:
     def __call__(self, request: Request) -> Response:
         """Handles a request. Raises BadRequest, in which case no item has been executed."""
         request.backend_path(2, 2)
-        items = parse_question(request.body.read(QUESTION_BYTES))
+        items = parse_request(request.body.read(REQUEST_BYTES))
         shared = {key: value for key, value in request.environ.items() if key not in _NOT_SHARED}
-        turns = Turns()
+        turns = TimeSlice()
 
-        def answered(item: Item) -> Answered:
+        def answered(item: BatchItem) -> BatchItemResponse:
             found = self._respond_to(shared, item)
             turns.give()
             return found
 
-        return Response(HTTPStatus.OK, {"content-type": JSON}, answer(several(AT_ONCE, answered, items)))
+        return Response(HTTPStatus.OK, {"content-type": JSON}, encode_response(bounded_map(AT_ONCE, answered, items)))
 
-    def _respond_to(self, shared: Environ, item: Item) -> Answered:
+    def _respond_to(self, shared: Environ, item: BatchItem) -> BatchItemResponse:
         environ = {
             **shared,
             "REQUEST_METHOD": item.method,
@@ -63,4 +63,4 @@ class BatchHandler:
         close = getattr(response.body, "close", None)
         if close is not None:
             close()
-        return Answered(response.status, response.headers)
+        return BatchItemResponse(response.status, response.headers)

@@ -14,23 +14,23 @@ from functools import partial
 
 from objstore.core.errors import DomainError
 from objstore.core.names import backend_path, wsgi_of
-from objstore.http.body import Sink
+from objstore.http.body import BodySink
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.read import body_checker, set_aside
+from objstore.object.handlers.read import body_checker, quarantine_object
 from objstore.object.response_body import Quarantine, send_checked, verified_bytes
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.storage.engine import CRC_HEADER, StoredObject
 from objstore.wire.collect import (
     HELD_BYTES,
     HERE,
-    QUESTION_BYTES,
-    Wanted,
+    REQUEST_BYTES,
+    CollectItem,
     here,
     is_plain,
-    parse_question,
+    parse_request,
     total_bytes,
 )
 
@@ -42,20 +42,20 @@ class CollectHandler:
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._quarantine = partial(set_aside, context)
+        self._quarantine = partial(quarantine_object, context)
 
     def __call__(self, request: Request) -> Response:
         """Handles a request. Raises BadRequest or UnknownPolicy."""
         device = request.backend_path(2, 2).device
         index = self._context.policy_index(request)
-        wanted = parse_question(request.body.read(QUESTION_BYTES))
+        wanted = parse_request(request.body.read(REQUEST_BYTES))
         threads = self._context.threads
         if total_bytes(wanted) <= HELD_BYTES:
             return _at_once(*threads.read_short(device, self._read, device, index, wanted))
         found = threads.open_short(device, partial(self._open_all, device, index, wanted), _close)
         return _one_by_one(device, found, self._context, self._quarantine)
 
-    def _open_all(self, device: str, index: int, wanted: Sequence[Wanted]) -> Found:
+    def _open_all(self, device: str, index: int, wanted: Sequence[CollectItem]) -> Found:
         """Opens the requested objects. Runs in a thread of the drive."""
         found: list[StoredObject | None] = []
         try:
@@ -66,7 +66,7 @@ class CollectHandler:
             raise
         return found
 
-    def _opened(self, device: str, index: int, wanted: Wanted) -> StoredObject | None:
+    def _opened(self, device: str, index: int, wanted: CollectItem) -> StoredObject | None:
         """Returns the object if it is the requested version and a plain object, and None otherwise."""
         context = self._context
         try:
@@ -86,7 +86,7 @@ class CollectHandler:
         stored.close()
         return None
 
-    def _read(self, device: str, index: int, wanted: Sequence[Wanted]) -> tuple[list[bool], bytearray]:
+    def _read(self, device: str, index: int, wanted: Sequence[CollectItem]) -> tuple[list[bool], bytearray]:
         """Returns which bodies are present and intact, and their concatenation. Runs in a thread of the drive."""
         are_here, data = [], bytearray()
         for each in wanted:
@@ -126,7 +126,7 @@ class _Gathered:
     def __init__(self, data: bytearray) -> None:
         self._data = data
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         sink.send(self._data)
 
     def __iter__(self) -> Iterator[bytes]:
@@ -146,8 +146,8 @@ class _OneByOne:
         self._context = context
         self._quarantine = quarantine
 
-    def transfer(self, sink: Sink) -> None:
-        turns = Turns()
+    def transfer(self, sink: BodySink) -> None:
+        turns = TimeSlice()
         for stored in filter(None, self._found):
             checker = body_checker(self._context, stored)
             send_checked(sink, stored, checker, self._context.threads, self._quarantine)

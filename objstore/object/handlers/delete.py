@@ -15,18 +15,18 @@ from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.expiry import Expiries
+from objstore.object.handlers.expiry import ExpiryUpdates
 from objstore.object.updates.container_updates import (
     NO_MORE_HEADERS,
     MoreHeaders,
-    Replicas,
-    Report,
+    RowUpdate,
+    UpdateDestinations,
     cause_of,
     container_replicas,
 )
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.storage.files.layout import ObjectAddress
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.object_change import TYPE, if_delete_at, next_part_power
 from objstore.wire.object_read import CHANGED
@@ -35,7 +35,7 @@ from objstore.wire.object_read import CHANGED
 class DeleteHandler:
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._expiries = Expiries(context)
+        self._expiries = ExpiryUpdates(context)
 
     def __call__(self, request: Request) -> Response:
         path, address = self._context.locate_for_change(request)
@@ -83,7 +83,7 @@ class DeleteHandler:
         stored: StoredObject | Absent,
         timestamp: Timestamp,
     ) -> MoreHeaders:
-        part_power, order = next_part_power(request.header), Order.of(request.header)
+        part_power, order = next_part_power(request.header), WriteOrder.of(request.header)
         engine = self._context.engine
         replicas = container_replicas(request, path)
         with self._context.change(request, address.device) as change:
@@ -104,13 +104,13 @@ class DeleteHandler:
         path: BackendPath,
         address: ObjectAddress,
         timestamp: Timestamp,
-        replicas: Replicas,
+        replicas: UpdateDestinations,
         *,
         is_again: bool = False,
     ) -> MoreHeaders:
         """Sends the container's row."""
         row = ContainerUpdate("DELETE", *path.of_object, address.policy_index, timestamp, cause=cause_of(request))
-        reports = [Report(row, replicas)]
+        reports = [RowUpdate(row, replicas)]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=is_again)
 
 

@@ -15,7 +15,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
-from objstore.object.updates.container_updates import NO_FOOTERS, Report, cause_of, queue_replicas
+from objstore.object.updates.container_updates import NO_FOOTERS, RowUpdate, cause_of, queue_replicas
 from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.object_change import cleans_queue, is_replicated
 from objstore.wire.update_targets import QUEUE_CONTAINER
@@ -41,7 +41,7 @@ def parse_delete_at(request: Request, timestamp: Timestamp) -> int | None:
     return moment
 
 
-class Expiries:
+class ExpiryUpdates:
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
 
@@ -55,7 +55,7 @@ class Expiries:
         new_s: int | None,
         old_s: int | None,
         footers: Mapping[str, str] = NO_FOOTERS,
-    ) -> tuple[Report, ...]:
+    ) -> tuple[RowUpdate, ...]:
         """Updates the queue from `old_s` to `new_s`, and returns the rows to send along with the container's row.
 
         size: The object's size, for statistics.
@@ -65,12 +65,12 @@ class Expiries:
         if new_s == old_s and new_s is None or is_replicated(request.header):
             return ()
         names, timestamp, queue = path.of_object, request.timestamp(), self._context.expiry
-        reports: tuple[Report, ...] = ()
+        reports: tuple[RowUpdate, ...] = ()
         if new_s is not None:
             row = queue.expiry(new_s, names, size, timestamp, data_timestamp)
             container = request.header(QUEUE_CONTAINER) or row.container
             row = row._replace(container=container, cause=cause_of(request))
-            reports = (Report(row, queue_replicas(request, row.account, row.container, footers)),)
+            reports = (RowUpdate(row, queue_replicas(request, row.account, row.container, footers)),)
         if old_s is not None and old_s != new_s and cleans_queue(request.header):
             row = queue.removal(old_s, names, timestamp)._replace(cause=cause_of(request))
             self._context.updates.keep(address.device, address.policy_index, row)

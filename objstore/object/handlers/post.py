@@ -15,20 +15,20 @@ from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.expiry import Expiries, parse_delete_at
-from objstore.object.handlers.promise import when_unpromised
+from objstore.object.handlers.expiry import ExpiryUpdates, parse_delete_at
+from objstore.object.handlers.promise import retry_while_promised
 from objstore.object.updates.container_updates import (
     NO_MORE_HEADERS,
     MoreHeaders,
-    Replicas,
-    Report,
+    RowUpdate,
+    UpdateDestinations,
     cause_of,
     container_replicas,
 )
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import TYPE, is_replicated, next_part_power
 from objstore.wire.object_read import WRITTEN, absence, opens_expired
@@ -40,11 +40,11 @@ _S3_PREFIX = "x-object-transient-sysmeta-s3-"
 class PostHandler:
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._expiries = Expiries(context)
+        self._expiries = ExpiryUpdates(context)
 
     def __call__(self, request: Request) -> Response:
         """Handles a POST. If it is later than a promised write, it waits for that write and applies to the result."""
-        return when_unpromised(
+        return retry_while_promised(
             lambda: self._post(request),
             lambda promised: promised.timestamp < request.timestamp() and not is_replicated(request.header),
         )
@@ -77,7 +77,7 @@ class PostHandler:
             more = self._report(
                 request, path, address, stored, timestamp, content_type, typed_at, delete_at_s, replicas
             )
-        if Order.of(request.header) is not Order.BY_DATE:
+        if WriteOrder.of(request.header) is not WriteOrder.BY_DATE:
             own[WRITTEN] = stored.data_timestamp.internal
         return _accepted(stored, content_type, {**more, **own, **self._context.primaries(address)})
 
@@ -97,7 +97,7 @@ class PostHandler:
         if posted_at is not None:
             headers[CONTENT_TYPE] = content_type
         part_power = next_part_power(request.header)
-        order = Order.of(request.header)
+        order = WriteOrder.of(request.header)
         engine = self._context.engine
         self._context.threads.run_short(
             address.device,
@@ -114,11 +114,11 @@ class PostHandler:
         content_type: str,
         typed_at: Timestamp,
         delete_at_s: int | None,
-        replicas: Replicas,
+        replicas: UpdateDestinations,
         *,
         is_again: bool = False,
     ) -> MoreHeaders:
-        queued: tuple[Report, ...] = ()
+        queued: tuple[RowUpdate, ...] = ()
         if timestamp > stored.timestamp:
             queued = self._expiries.changed(
                 request, path, address, stored.data_timestamp, stored.size, delete_at_s, stored.delete_at_s
@@ -128,7 +128,7 @@ class PostHandler:
             "PUT", *path.of_object, address.policy_index, stored.data_timestamp,
             size, content_type, etag, typed_at, max(timestamp, stored.timestamp), cause_of(request),
         )  # fmt: skip
-        reports = [*queued, Report(row, replicas)]
+        reports = [*queued, RowUpdate(row, replicas)]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=is_again)
 
 

@@ -9,20 +9,20 @@ from objstore.core.errors import Promised
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.object.consistency.aborted_writes import Withdrawals
+from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.times import how_new
+from objstore.object.handlers.times import times_response
 from objstore.runtime import green
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.promises import HELD_S
-from objstore.wire.consistency.promise import Order, Unkept, is_withdrawn, seen_in, unkept_headers
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder, is_abort, seen_in, unresolved_headers
 from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
 
 T = TypeVar("T")
 _POLL_S = 0.05
 
 
-def when_unpromised(write: Callable[[], T], waits_for: Callable[[Promised], bool]) -> T:
+def retry_while_promised(write: Callable[[], T], waits_for: Callable[[Promised], bool]) -> T:
     """Calls write(), and retries until the promise that blocks it is resolved. Raises Promised if `waits_for` returns
     False for it."""
     for _ in range(round(HELD_S / _POLL_S)):
@@ -38,7 +38,7 @@ def when_unpromised(write: Callable[[], T], waits_for: Callable[[Promised], bool
 class PromiseHandler:
     """The handler of PROMISE."""
 
-    def __init__(self, context: ObjectContext, withdrawals: Withdrawals) -> None:
+    def __init__(self, context: ObjectContext, withdrawals: AbortedWrites) -> None:
         self._context = context
         self._withdrawals = withdrawals
 
@@ -49,24 +49,24 @@ class PromiseHandler:
         if request.header("x-timestamp") is None:
             return self._query(address)
         timestamp, own = request.timestamp(), context.vote(address) | context.primaries(address)
-        if is_withdrawn(request.header) and Order.of(request.header) is Order.LAST:
+        if is_abort(request.header) and WriteOrder.of(request.header) is WriteOrder.LAST:
             primaries = {*devices_in(request.header(TO)), *devices_in(own.get(PRIMARIES))}
             own |= self._withdrawals.withdraw(address, timestamp, primaries).headers()
-        elif is_withdrawn(request.header):
+        elif is_abort(request.header):
             context.threads.run_short(address.device, context.engine.withdraw, address, timestamp)
         else:
             context.threads.run_short(
                 address.device, context.engine.promise, address, timestamp, *seen_in(request.header)
             )
-            own |= unkept_headers(each for each in self._unresolved(address) if not each.is_held)
+            own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
         return Response(HTTPStatus.NO_CONTENT, own)
 
     def _query(self, address: ObjectAddress) -> Response:
         # Read the promises first. A write is committed before its promise is removed, so at least one of them is seen.
-        unkept = unkept_headers(self._unresolved(address))
-        response = how_new(self._context, address)
+        unkept = unresolved_headers(self._unresolved(address))
+        response = times_response(self._context, address)
         response.headers |= unkept
         return response
 
-    def _unresolved(self, address: ObjectAddress) -> list[Unkept]:
+    def _unresolved(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         return self._context.threads.read_short(address.device, self._context.engine.unkept, address)

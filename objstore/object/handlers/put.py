@@ -26,19 +26,25 @@ from objstore.http.wsgi.errors import refused
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
-from objstore.object.handlers.expiry import Expiries, parse_delete_at
-from objstore.object.handlers.promise import when_unpromised
-from objstore.object.updates.container_updates import MoreHeaders, Replicas, Report, cause_of, container_replicas
-from objstore.object.upload import Intake
+from objstore.object.handlers.expiry import ExpiryUpdates, parse_delete_at
+from objstore.object.handlers.promise import retry_while_promised
+from objstore.object.updates.container_updates import (
+    MoreHeaders,
+    RowUpdate,
+    UpdateDestinations,
+    cause_of,
+    container_replicas,
+)
+from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
 from objstore.storage.files.layout import ObjectAddress
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
     CRC_FOOTER,
-    DATE_FOOTER,
+    TIMESTAMP_FOOTER,
     FooterChecksumMismatch,
     FramedBody,
     Offers,
@@ -46,7 +52,7 @@ from objstore.wire.object_put import (
     object_length,
 )
 
-_CRC_FOOTER, _DATE_FOOTER = CRC_FOOTER.lower(), DATE_FOOTER.lower()
+_CRC_FOOTER, _DATE_FOOTER = CRC_FOOTER.lower(), TIMESTAMP_FOOTER.lower()
 _STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-sysmeta-")
 
 
@@ -75,7 +81,7 @@ class _Upload(NamedTuple):
 class PutHandler:
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._expiries = Expiries(context)
+        self._expiries = ExpiryUpdates(context)
 
     def __call__(self, request: Request) -> Response:
         upload = self._parse(request)
@@ -88,7 +94,7 @@ class PutHandler:
         if upload.length is None or upload.length >= self._context.settings.network_chunk_size:
             # A shorter body is received first, and refused when it is stored if there is no space.
             device = upload.address.device
-            self._context.threads.read_short(device, self._context.engine.check_room, device, upload.length or 0)
+            self._context.threads.read_short(device, self._context.engine.check_free_space, device, upload.length or 0)
         body = _Body(self._context, request, upload, replaced.later)
         with self._context.change(request, upload.address.device) as change:
             with body.intake:
@@ -102,7 +108,7 @@ class PutHandler:
                 replicas = container_replicas(request, upload.path, received.footers)
                 change.begin()
                 with self._context.updates.announced(replicas):
-                    order = Order.of(received.footers.get if body.is_framed else request.header)
+                    order = WriteOrder.of(received.footers.get if body.is_framed else request.header)
                     self._commit(request, body, upload.timestamp, headers, order)
                 size = body.intake.size
             more = self._report(request, upload, replaced.delete_at_s, headers, received.footers, size, replicas)
@@ -110,7 +116,7 @@ class PutHandler:
         return plain(HTTPStatus.CREATED, headers={"etag": f'"{received.etag}"', **replaced.later, **more, **own})
 
     def _commit(
-        self, request: Request, body: _Body, timestamp: Timestamp, headers: dict[str, str], order: Order
+        self, request: Request, body: _Body, timestamp: Timestamp, headers: dict[str, str], order: WriteOrder
     ) -> None:
         """Commits the upload.
 
@@ -119,7 +125,7 @@ class PutHandler:
         """
         part_power = next_part_power(request.header)
         if body.is_framed:
-            when_unpromised(lambda: body.intake.commit(timestamp, headers, part_power, order), lambda _: True)
+            retry_while_promised(lambda: body.intake.commit(timestamp, headers, part_power, order), lambda _: True)
         else:
             body.intake.commit(timestamp, headers, part_power, order)
 
@@ -187,7 +193,7 @@ class PutHandler:
         headers: dict[str, str],
         footers: dict[str, str],
         size: int,
-        replicas: Replicas,
+        replicas: UpdateDestinations,
         *,
         is_again: bool = False,
     ) -> MoreHeaders:
@@ -201,7 +207,7 @@ class PutHandler:
         row = ContainerUpdate(
             "PUT", *path.of_object, policy_index, upload.timestamp, *row_values, cause=cause_of(request)
         )
-        return self._context.updates.send(device, policy_index, [*queued, Report(row, replicas)], is_again=is_again)
+        return self._context.updates.send(device, policy_index, [*queued, RowUpdate(row, replicas)], is_again=is_again)
 
 
 class _Received(NamedTuple):
@@ -221,7 +227,7 @@ class _Body:
         self._framing = framing_of(request.header)
         self.is_framed = self._framing is not None
         self._crc_of_copy = None if self._framing else _crc_of_copy(request)
-        self.intake = Intake(
+        self.intake = UploadReceiver(
             context.engine,
             context.threads,
             context.clock,

@@ -10,8 +10,8 @@ import random
 from functools import partial
 
 from objstore.core.http import ranges
-from objstore.core.http.conditional import Conditions, Verdict, range_applies
-from objstore.core.http.ranges import Span
+from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
+from objstore.core.http.ranges import ByteSpan
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -38,7 +38,7 @@ class ReadHandler:
 
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
-        self._quarantine = partial(set_aside, context)
+        self._quarantine = partial(quarantine_object, context)
 
     def __call__(self, request: Request) -> Response:
         _, address = self._context.locate(request)
@@ -73,9 +73,13 @@ class ReadHandler:
         conditions = Conditions.of(request.header)
         if conditions is not None:
             result = conditions.verdict(etag, modified_s)
-            if result is not Verdict.PROCEED:
+            if result is not PreconditionResult.PROCEED:
                 headers[CONTENT_LENGTH] = "0"
-                status = HTTPStatus.NOT_MODIFIED if result is Verdict.NOT_MODIFIED else HTTPStatus.PRECONDITION_FAILED
+                status = (
+                    HTTPStatus.NOT_MODIFIED
+                    if result is PreconditionResult.NOT_MODIFIED
+                    else HTTPStatus.PRECONDITION_FAILED
+                )
                 return Response(status, headers)
         if request.method == "HEAD":
             headers[CONTENT_LENGTH] = str(stored.size)
@@ -83,7 +87,7 @@ class ReadHandler:
         spans = self._spans(request, stored, etag, modified_s)
         return self._whole(request, stored, headers) if spans is None else self._partial(stored, headers, spans)
 
-    def _spans(self, request: Request, stored: StoredObject, etag: str, modified_s: int) -> tuple[Span, ...] | None:
+    def _spans(self, request: Request, stored: StoredObject, etag: str, modified_s: int) -> tuple[ByteSpan, ...] | None:
         """Returns the byte ranges that the Range header selects, or None for the whole body."""
         specs = ranges.parse(request.header("range"))
         if specs is None or not range_applies(request.header("if-range"), etag, modified_s):
@@ -99,7 +103,7 @@ class ReadHandler:
         checker = body_checker(self._context, stored)
         if TINY_BYTES < stored.size <= SMALL_BYTES and stored.body.fd is not None:
             check_whole(stored, checker, self._context.threads, self._quarantine)
-            return Response(HTTPStatus.OK, headers, SpanBody(stored, Span(0, stored.size), self._context.threads))
+            return Response(HTTPStatus.OK, headers, SpanBody(stored, ByteSpan(0, stored.size), self._context.threads))
         if stored.size <= SMALL_BYTES:
             return Response(
                 HTTPStatus.OK, headers, verified_bytes(stored, checker, self._context.threads, self._quarantine)
@@ -108,10 +112,10 @@ class ReadHandler:
         if checker.checks_anything:
             body = VerifiedBody(stored, checker, self._context.threads, self._quarantine)
         else:
-            body = SpanBody(stored, Span(0, stored.size), self._context.threads)
+            body = SpanBody(stored, ByteSpan(0, stored.size), self._context.threads)
         return Response(HTTPStatus.OK, headers, self._cached(request, stored, body))
 
-    def _partial(self, stored: StoredObject, headers: dict[str, str], spans: tuple[Span, ...]) -> Response:
+    def _partial(self, stored: StoredObject, headers: dict[str, str], spans: tuple[ByteSpan, ...]) -> Response:
         if not spans:
             headers["content-range"] = ranges.unsatisfied(stored.size)
             body = b"<html><h1>Requested Range Not Satisfiable</h1></html>"
@@ -149,7 +153,7 @@ def body_checker(context: ObjectContext, stored: StoredObject) -> BodyChecker:
     return BodyChecker(stored, may_use_md5=random.uniform(0, 100) < context.settings.etag_validate_pct)
 
 
-def set_aside(context: ObjectContext, stored: StoredObject, problem: str) -> None:
+def quarantine_object(context: ObjectContext, stored: StoredObject, problem: str) -> None:
     """Quarantines a corrupt object if it is still there, and logs that."""
     address = stored.address
     where = context.threads.run_short(address.device, context.engine.quarantine, address, stored.data_timestamp)

@@ -17,27 +17,27 @@ from objstore.object.context import ObjectContext
 from objstore.replication import in_sync_cache
 from objstore.replication.objects.digest_exchange import summarise
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.files.partitions import PartitionPlaces, is_partition
+from objstore.storage.files.partitions import PartitionDirectories, is_partition
 from objstore.wire.consistency import backfill
 from objstore.wire.replication import change_tokens, replicate_objects, summaries
 
 
 class ReplicateHandler:
-    def __init__(self, context: ObjectContext, places: PartitionPlaces, bring: Handler) -> None:
+    def __init__(self, context: ObjectContext, places: PartitionDirectories, bring: Handler) -> None:
         """Creates the handler. `bring` handles backfill requests."""
         self._context = context
         self._places = places
         self._backfill = bring
 
     def __call__(self, request: Request) -> Response:
-        if backfill.is_question(request.header):
+        if backfill.is_request(request.header):
             return self._backfill(request)
         path = request.backend_path(2, 3)
         policy_index = self._context.policy_index(request)
         engine, threads = self._context.engine, self._context.threads
-        if change_tokens.is_question(request.header):
-            return in_sync_cache.answer(request, partial(self._stamps, path.device, policy_index))
-        if summaries.is_question(request.header):
+        if change_tokens.is_request(request.header):
+            return in_sync_cache.respond(request, partial(self._stamps, path.device, policy_index))
+        if summaries.is_request(request.header):
             return self._summaries(request, path.device, policy_index)
         headers = {"content-type": HTML}
         value: dict[str, str] | None
@@ -45,7 +45,7 @@ class ReplicateHandler:
             if change_tokens.is_wanted(request.header) and is_partition(path.partition):
                 # Read the token first, so that the next token check reveals any change made during this request.
                 (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
-                headers[change_tokens.STAMP] = stamp.hex()
+                headers[change_tokens.CHANGE_TOKEN] = stamp.hex()
             value = threads.read(
                 path.device, partial(engine.hashes, relist=True), path.device, policy_index, path.partition
             )
@@ -66,11 +66,13 @@ class ReplicateHandler:
 
     def _summaries(self, request: Request, device: str, policy_index: int) -> Response:
         context = self._context
-        requested = summaries.parse_question(request.body.read(summaries.QUESTION_BYTES + 1))
+        requested = summaries.parse_request(request.body.read(summaries.REQUEST_BYTES + 1))
         found = context.threads.read(
             device, summarise, context.engine, self._places, context.clock, device, policy_index, requested
         )
-        return Response(HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.answer(found.values()))
+        return Response(
+            HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.encode_response(found.values())
+        )
 
     def _stamps(self, device: str, policy_index: int, partitions: Sequence[int]) -> list[bytes]:
         now_s = self._context.clock.now().seconds

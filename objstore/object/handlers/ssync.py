@@ -27,16 +27,16 @@ from objstore.object.context import ObjectContext
 from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody, request_of
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionPlaces, is_partition
+from objstore.storage.files.partitions import PartitionDirectories, is_partition
 from objstore.storage.files.reader import DamagedObject
 from objstore.storage.files.replica import confirm, live_sets, sync_parents, times_of
 from objstore.storage.files.resolve import LiveSet
 from objstore.wire.replication import ssync
-from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, Wanted, read_line
+from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
-OFFERS_PER_LOOK = 500
+OFFERS_PER_BATCH = 500
 """The number of hash directories that are listed in one call to a native thread."""
-OFFERS_AT_MOST = 1 << 22
+OFFERS_MAX = 1 << 22
 _ACCEPTABLE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
 """The statuses that do not count as failures.
 
@@ -80,7 +80,7 @@ class SsyncHandler:
     """
 
     context: ObjectContext
-    places: PartitionPlaces
+    places: PartitionDirectories
     verbs: Mapping[str, Handler]
     _sessions: int = field(default=0, init=False)
 
@@ -155,12 +155,12 @@ class SsyncHandler:
         _expect(body, ssync.MISSING_START)
         wanted: list[str] = []
         offers: list[Offer] = []
-        for _ in range(2 if session.purpose.is_urgent else OFFERS_AT_MOST):
+        for _ in range(2 if session.purpose.is_urgent else OFFERS_MAX):
             line = read_line(body)
             is_end = line == ssync.MISSING_END
             if not is_end:
                 offers.append(self._offer(session, line))
-            if len(offers) == OFFERS_PER_LOOK or (is_end and offers):
+            if len(offers) == OFFERS_PER_BATCH or (is_end and offers):
                 wanted += [each.line() for each in self._compare_offers(session, offers)]
                 offers = []
             if is_end:
@@ -173,7 +173,7 @@ class SsyncHandler:
             raise BadLine(f"{offer.hash_hex} does not belong in partition {session.partition}")
         return offer
 
-    def _compare_offers(self, session: _Session, offers: list[Offer]) -> list[Wanted]:
+    def _compare_offers(self, session: _Session, offers: list[Offer]) -> list[WantedParts]:
         path = self.places.path(session.device, session.policy_index, session.partition)
         hashes = [offer.hash_hex for offer in offers]
         found = self.context.threads.read(session.device, live_sets, path, hashes)
@@ -184,7 +184,7 @@ class SsyncHandler:
             return [want for want in wanted if want is not None] + damaged
         return [want for want in wanted if want is not None]
 
-    def _confirm(self, session: _Session, path: str, offers: list[Offer]) -> list[Wanted]:
+    def _confirm(self, session: _Session, path: str, offers: list[Offer]) -> list[WantedParts]:
         """Verifies and syncs stored objects, in a native thread. Returns those that must be resent, and quarantines the
         corrupt ones."""
         fs, damaged, sound = self.places.fs, [], []
@@ -198,7 +198,7 @@ class SsyncHandler:
             if is_sound:
                 sound.append(offer.hash_hex)
             else:
-                damaged.append(Wanted(offer.hash_hex, True, True))
+                damaged.append(WantedParts(offer.hash_hex, True, True))
         if sound:
             sync_parents(fs, path, sound)
         return damaged
@@ -262,19 +262,19 @@ class SsyncHandler:
         return self.context.placement.fits(session.policy_index, session.partition, hash_hex)
 
 
-def wanted_of(offer: Offer, live: LiveSet) -> Wanted | None:
+def wanted_of(offer: Offer, live: LiveSet) -> WantedParts | None:
     """Returns the parts of an offer that a receiver with these files needs, or None if its files are at least as
     new."""
     here = times_of(live)
     if here is None:
-        return Wanted(offer.hash_hex, True, True)
+        return WantedParts(offer.hash_hex, True, True)
     if live.tombstone is not None and live.tombstone.timestamp >= offer.data:
         return None  # The object was deleted after that data was written, so its metadata is not needed either.
     lacks_data = here.data < offer.data
     lacks_meta = (here.meta or here.data) < (offer.meta or offer.data) or (here.content_type or here.data) < (
         offer.content_type or offer.data
     )
-    return Wanted(offer.hash_hex, lacks_data, lacks_meta) if lacks_data or lacks_meta else None
+    return WantedParts(offer.hash_hex, lacks_data, lacks_meta) if lacks_data or lacks_meta else None
 
 
 def _expect(body: DetachableBody, expected: str) -> None:

@@ -11,20 +11,20 @@ from urllib.parse import unquote
 
 from objstore.core.errors import BadRequest
 from objstore.core.names import backend_path
-from objstore.http.protocol.lines import LineAnswers
+from objstore.http.protocol.lines import LineResponder
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.object.consistency.aborted_writes import Withdrawals
+from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
-from objstore.replication.objects.drive_source import DeviceSource
-from objstore.replication.objects.ssync_sender import InBandSender, Subject
+from objstore.replication.objects.drive_source import DriveSource
+from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionPlaces
-from objstore.storage.files.replica import Replica, times_of
-from objstore.wire.consistency.times import PROTOCOL, TO, answer_line, devices_in
+from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.files.replica import ObjectReplica, times_of
+from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line
 from objstore.wire.object_read import CHANGED, WRITTEN
 
 
@@ -37,24 +37,24 @@ class TimesHandler:
     def __call__(self, request: Request) -> Response:
         """Handles a request. Raises BadRequest, UnknownPolicy or DeviceUnavailable."""
         if request.header("upgrade") == PROTOCOL:
-            return Response(HTTPStatus.SWITCHING_PROTOCOLS, {"upgrade": PROTOCOL}, LineAnswers(self._line))
-        return how_new(self._context, self._context.locate(request)[1])
+            return Response(HTTPStatus.SWITCHING_PROTOCOLS, {"upgrade": PROTOCOL}, LineResponder(self._line))
+        return times_response(self._context, self._context.locate(request)[1])
 
     def _line(self, question: str) -> str:
         context = self._context
         try:
             policy, _, target = question.partition(" ")
             path = backend_path(unquote(target, "latin-1"), 5, 5)
-            response = how_new(context, context.address(path, context.policy_of(policy)))
+            response = times_response(context, context.address(path, context.policy_of(policy)))
         except Exception as error:  # Each line is a request boundary.
             status = status_of(error)
             if status is None:
                 context.logger.exception("question=%r: unexpected error", question)
-            return answer_line(status or HTTPStatus.INTERNAL_SERVER_ERROR, {})
-        return answer_line(response.status, response.headers)
+            return response_line(status or HTTPStatus.INTERNAL_SERVER_ERROR, {})
+        return response_line(response.status, response.headers)
 
 
-def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
+def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
     """Returns the response to TIMES."""
     primaries = context.primaries(address)
     sync_headers, live = context.threads.read_short(
@@ -69,11 +69,11 @@ def how_new(context: ObjectContext, address: ObjectAddress) -> Response:
     return Response(HTTPStatus.OK, headers)
 
 
-class SpreadHandler:
+class RepairPushHandler:
     """The handler of SPREAD."""
 
     def __init__(
-        self, context: ObjectContext, places: PartitionPlaces, sender: InBandSender, withdrawals: Withdrawals
+        self, context: ObjectContext, places: PartitionDirectories, sender: SsyncSender, withdrawals: AbortedWrites
     ) -> None:
         self._context = context
         self._places = places
@@ -96,11 +96,11 @@ class SpreadHandler:
         times = times_of(live)
         repaired = []
         if times is not None:
-            subject = Subject(address.policy_index, address.partition)
-            source = DeviceSource(
+            subject = SsyncPartition(address.policy_index, address.partition)
+            source = DriveSource(
                 context.engine, self._places, context.secrets, context.threads, address.device, subject
             )
-            replica = Replica(address.hash_hex, times, live.names)
+            replica = ObjectReplica(address.hash_hex, times, live.names)
             for node in context.placement.nodes(address.policy_index, targets):
                 guarded = self._withdrawals.giving(source, address, node.id)
                 outcome = self._sender.synchronise(node, subject, [replica], guarded, is_urgent=True)

@@ -9,14 +9,14 @@ from pathlib import Path
 
 from objstore.core.policy import Policies
 from objstore.ring.formats.ring_file import RingFileError
-from objstore.ring.model import Device, Node, Ring
+from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 
 _log = logging.getLogger("objstore.object-replicator")
 
 
 @dataclass(frozen=True, slots=True)
-class Here:
+class LocalServer:
     """The identity of the server to which this daemon belongs.
 
     addresses: The addresses of this node that the rings may use.
@@ -26,7 +26,7 @@ class Here:
     addresses: frozenset[str]
     port: int
 
-    def is_device(self, node: Node, device: str) -> bool:
+    def is_device(self, node: ReplicaLocation, device: str) -> bool:
         """Returns whether a ring entry is this node's drive of that name."""
         return node.name == device and self._is_mine(node.device)
 
@@ -59,7 +59,7 @@ class Here:
 
 
 @dataclass
-class RingBook:
+class ObjectRings:
     """The object rings.
 
     seen: The last loaded ring of each policy index, for threads that must not read files or log.

@@ -25,10 +25,10 @@ from objstore.storage.files.outbox.pending import DeferredUpdate
 from objstore.wire import update_targets
 from objstore.wire.container_update import UNSHARDED, Cause, ContainerUpdate
 from objstore.wire.header_values import Header
-from objstore.wire.update_targets import SHARDING_STATE, Target
+from objstore.wire.update_targets import SHARDING_STATE, UpdateTarget
 
 
-class Delivery(Protocol):
+class UpdateDelivery(Protocol):
     def announced(self, targets: Iterable[ContainerReplica]) -> AbstractContextManager[None]:
         """Returns a context manager that announces a row for these targets. The row must be delivered right after the
         block."""
@@ -37,7 +37,7 @@ class Delivery(Protocol):
         """Sends a row, and returns whether the peer accepted it in time."""
 
 
-class Replicas(NamedTuple):
+class UpdateDestinations(NamedTuple):
     """The destinations of a row.
 
     is_broken: Whether the request's list of targets was invalid. The updater then finds the real ones in the ring.
@@ -56,14 +56,14 @@ class Replicas(NamedTuple):
         return self.container_path is not None or (self.db_state or "") not in UNSHARDED
 
 
-class Report(NamedTuple):
+class RowUpdate(NamedTuple):
     """A row and its destinations."""
 
     row: ContainerUpdate
-    replicas: Replicas
+    replicas: UpdateDestinations
 
 
-NOBODY = Replicas(())
+NO_DESTINATIONS = UpdateDestinations(())
 NO_FOOTERS: Mapping[str, str] = MappingProxyType({})
 MoreHeaders = Mapping[str, str]
 """The headers that a response carries in addition to the result of the write."""
@@ -73,20 +73,22 @@ NO_MORE_HEADERS: MoreHeaders = NO_FOOTERS
 class ContainerUpdates:
     """Sends container updates, and stores those that cannot be sent."""
 
-    def __init__(self, delivery: Delivery, engine: Engine, threads: DeviceThreads, secrets: HashSecrets) -> None:
+    def __init__(self, delivery: UpdateDelivery, engine: Engine, threads: DeviceThreads, secrets: HashSecrets) -> None:
         self._delivery = delivery
         self._engine = engine
         self._threads = threads
         self._secrets = secrets
 
-    def announced(self, replicas: Replicas) -> AbstractContextManager[None]:
+    def announced(self, replicas: UpdateDestinations) -> AbstractContextManager[None]:
         """Returns a context manager to hold during the commit, so that concurrent rows can be sent in one request.
 
         The caller must call send() immediately after the block.
         """
         return self._delivery.announced(() if replicas.goes_alone else replicas.targets)
 
-    def send(self, device: str, policy_index: int, reports: Sequence[Report], *, is_again: bool = False) -> MoreHeaders:
+    def send(
+        self, device: str, policy_index: int, reports: Sequence[RowUpdate], *, is_again: bool = False
+    ) -> MoreHeaders:
         """Sends all rows concurrently. Returns when each has been accepted by its targets or stored for the updater.
 
         The last row must be the container's. The result holds the response headers that report which targets accepted
@@ -109,7 +111,7 @@ class ContainerUpdates:
         ]
         return update_targets.listed(accepted) if accepted and (is_again or not all(accepted)) else NO_MORE_HEADERS
 
-    def _send_one(self, device: str, policy_index: int, report: Report, is_again: bool) -> MoreHeaders:
+    def _send_one(self, device: str, policy_index: int, report: RowUpdate, is_again: bool) -> MoreHeaders:
         """Handles the common case of one row for one replica."""
         row, replicas = report
         is_accepted = self._deliver(report, replicas.targets[0])
@@ -117,10 +119,12 @@ class ContainerUpdates:
             self.keep(device, policy_index, row, replicas)
         return update_targets.listed([is_accepted]) if is_again or not is_accepted else NO_MORE_HEADERS
 
-    def _deliver(self, report: Report, target: ContainerReplica) -> bool:
+    def _deliver(self, report: RowUpdate, target: ContainerReplica) -> bool:
         return self._delivery.deliver(target, report.row, alone=report.replicas.goes_alone)
 
-    def keep(self, device: str, policy_index: int, row: ContainerUpdate, replicas: Replicas = NOBODY) -> None:
+    def keep(
+        self, device: str, policy_index: int, row: ContainerUpdate, replicas: UpdateDestinations = NO_DESTINATIONS
+    ) -> None:
         """Stores a row for the updater. Raises InsufficientStorage."""
         update = DeferredUpdate(
             row.op, row.account, row.container, row.obj, row.headers(), replicas.db_state, replicas.container_path
@@ -135,16 +139,20 @@ def cause_of(request: Request) -> Cause:
     return Cause(request.header("x-trans-id") or "-", referer)
 
 
-def container_replicas(request: Request, path: BackendPath, footers: Mapping[str, str] = NO_FOOTERS) -> Replicas:
+def container_replicas(
+    request: Request, path: BackendPath, footers: Mapping[str, str] = NO_FOOTERS
+) -> UpdateDestinations:
     """Returns the container replicas that the request's headers and footers name. There may be none."""
     shard = update_targets.shard_path(request.header)
     found = _located(update_targets.CONTAINER, request, shard or f"{path.account}/{path.container}", footers)
-    return Replicas(*found, request.header(SHARDING_STATE), shard)
+    return UpdateDestinations(*found, request.header(SHARDING_STATE), shard)
 
 
-def queue_replicas(request: Request, account: str, container: str, footers: Mapping[str, str] = NO_FOOTERS) -> Replicas:
+def queue_replicas(
+    request: Request, account: str, container: str, footers: Mapping[str, str] = NO_FOOTERS
+) -> UpdateDestinations:
     """Like container_replicas(), for a container of the expiry queue."""
-    return Replicas(*_located(update_targets.QUEUE, request, f"{account}/{container}", footers))
+    return UpdateDestinations(*_located(update_targets.QUEUE, request, f"{account}/{container}", footers))
 
 
 def _located(
@@ -154,7 +162,7 @@ def _located(
     sources: list[tuple[str, Header]] = [(kind, request.header)]
     if footers:
         sources.append((update_targets.FOOTERS[kind], footers.get))
-    targets: tuple[Target, ...] = ()
+    targets: tuple[UpdateTarget, ...] = ()
     is_broken = False
     for name, header in sources:
         try:
@@ -165,7 +173,7 @@ def _located(
 
 
 @lru_cache(maxsize=1024)
-def _of_database(targets: tuple[Target, ...], database: str) -> tuple[ContainerReplica, ...]:
+def _of_database(targets: tuple[UpdateTarget, ...], database: str) -> tuple[ContainerReplica, ...]:
     """Converts targets to replicas. The result is cached, because the requests of one container name the same
     targets."""
     return tuple(

@@ -20,8 +20,8 @@ from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.http.client.api import ConnectionPool, ConnectTimedOut, PeerError, PeerTimedOut, request
 from objstore.http.status import HTTPStatus, is_success
-from objstore.object.updates.expected_rows import Announced, Arrivals
-from objstore.object.updates.wait_queue import Ticket, WaitingRoom
+from objstore.object.updates.expected_rows import ExpectedRows, RowAnnouncement
+from objstore.object.updates.wait_queue import WaitQueue, WaitTicket
 from objstore.peers.container_rows import RETRY_UPDATE_S, UPDATE_NOT_UNDERSTOOD
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime.clock import Clock
@@ -99,7 +99,7 @@ class HttpPeers:
 class _Waiting:
     row: ContainerUpdate
     deadline: float
-    ticket: Ticket = field(default_factory=Ticket)
+    ticket: WaitTicket = field(default_factory=WaitTicket)
 
 
 _LEAD = object()
@@ -121,14 +121,14 @@ class RowDelivery:
         self._call = call
         self._clock = clock
         self._timeout_s = timeout_s
-        self._waiters = WaitingRoom(timeout_s)
-        self._arrivals: Arrivals[ContainerReplica] = Arrivals(gather_s)
+        self._waiters = WaitQueue(timeout_s)
+        self._arrivals: ExpectedRows[ContainerReplica] = ExpectedRows(gather_s)
         self._unresponsive = unresponsive
         self._waiting: dict[ContainerReplica, list[_Waiting]] = {}
         self._refused_until: dict[tuple[str, int], float] = {}
         self._supports_update: set[tuple[str, int]] = set()
 
-    def announced(self, targets: Iterable[ContainerReplica]) -> Announced[ContainerReplica]:
+    def announced(self, targets: Iterable[ContainerReplica]) -> RowAnnouncement[ContainerReplica]:
         """Returns a context manager that announces a row for these targets. Call deliver() right after the block."""
         return self._arrivals.announced(targets)
 

@@ -11,37 +11,37 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Generic, TypeVar
 
-from objstore.object.updates.wait_queue import Ticket, WaitingRoom
+from objstore.object.updates.wait_queue import WaitQueue, WaitTicket
 from objstore.runtime.green import call_after
 
 Target = TypeVar("Target")
 
 
-class Arrivals(Generic[Target]):
+class ExpectedRows(Generic[Target]):
     """The announced rows, by target. Only the hub's thread may use it.
 
     patience_s: The longest wait for announced rows.
     """
 
     def __init__(self, patience_s: float) -> None:
-        self._waiters = WaitingRoom(patience_s, grain_s=patience_s)
+        self._waiters = WaitQueue(patience_s, grain_s=patience_s)
         self._announced: dict[Target, int] = {}
-        self._waiting: dict[Target, Ticket] = {}
+        self._waiting: dict[Target, WaitTicket] = {}
         self._quiet: list[Target] = []
 
-    def announced(self, targets: Iterable[Target]) -> Announced[Target]:
+    def announced(self, targets: Iterable[Target]) -> RowAnnouncement[Target]:
         """Returns a context manager that announces one row for each target.
 
         The caller must submit the rows in the same iteration of the hub in which it leaves the block, or not at all.
         """
-        return Announced(self, targets)
+        return RowAnnouncement(self, targets)
 
     def wait(self, target: Target) -> None:
         """Waits until no row is announced for the target, or until the timeout. Only one green thread may wait for each
         target."""
         if target not in self._announced:
             return
-        ticket = self._waiting[target] = Ticket()
+        ticket = self._waiting[target] = WaitTicket()
         try:
             self._waiters.wait(ticket)
         finally:
@@ -70,10 +70,10 @@ class Arrivals(Generic[Target]):
                 self._waiters.tell_now(ticket, True)
 
 
-class Announced(Generic[Target]):
+class RowAnnouncement(Generic[Target]):
     __slots__ = ("_arrivals", "_targets")
 
-    def __init__(self, arrivals: Arrivals[Target], targets: Iterable[Target]) -> None:
+    def __init__(self, arrivals: ExpectedRows[Target], targets: Iterable[Target]) -> None:
         self._arrivals = arrivals
         self._targets = targets
 

@@ -22,13 +22,13 @@ from objstore.core.errors import DomainError, LostPromise, Promised
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import Future, call_after, spawn
-from objstore.storage.engine import ChangeMark, Engine
+from objstore.storage.engine import Engine, IntentMarker
 
-LOOK_EVERY_NS = 10_000_000_000
+CHECK_EVERY_NS = 10_000_000_000
 """The interval at which the marker's existence is checked. It disappears when a drive is replaced."""
 LEAVE_AFTER_S = 5.0
 """The delay before a marker with a failed change is left to the updater, so that further failures share it."""
-SETTLE_S = 1.0
+ADVANCE_S = 1.0
 """The time by which the marker may lag. After a kill, the updater inspects this much more, and writes this recent stay
 on a handoff."""
 _NS_PER_TICK = 10_000
@@ -47,11 +47,11 @@ class _Device:
     failed_ns: The start time of the oldest failed change, or 0.
     """
 
-    mark: ChangeMark
+    mark: IntentMarker
     said_ns: int
     looked_ns: int
     saying: Future | None = None
-    began: dict[Change, int] = field(default_factory=dict)
+    began: dict[OpenChange, int] = field(default_factory=dict)
     failed_ns: int = 0
     is_renewing: bool = False
     is_settling: bool = False
@@ -62,7 +62,7 @@ class _Device:
         return min(oldest, self.failed_ns) if oldest and self.failed_ns else oldest or self.failed_ns
 
 
-class Change:
+class OpenChange:
     """A context manager around one write. Inside it, call begin(), commit the write, and send or store its update."""
 
     __slots__ = ("_changes", "_device", "_state")
@@ -73,7 +73,7 @@ class Change:
         self._device = device
         self._state: _Device | None = None
 
-    def __enter__(self) -> Change:
+    def __enter__(self) -> OpenChange:
         return self
 
     def begin(self) -> None:
@@ -109,11 +109,11 @@ class OpenChanges:
         self._later = later
         self._devices: dict[str, _Device] = {}
 
-    def change(self, device: str) -> Change:
+    def change(self, device: str) -> OpenChange:
         """Returns a change that is not open yet."""
-        return Change(self, device)
+        return OpenChange(self, device)
 
-    def began(self, change: Change, device: str) -> _Device:
+    def began(self, change: OpenChange, device: str) -> _Device:
         """Implements OpenChange.begin(), and returns the state that ended() needs."""
         began_ns = self._now_ns()
         state = self._device(device, began_ns)
@@ -131,7 +131,7 @@ class OpenChanges:
             self._advance_later(device, state)
         return state
 
-    def ended(self, change: Change, device: str, state: _Device, *, has_failed: bool) -> None:
+    def ended(self, change: OpenChange, device: str, state: _Device, *, has_failed: bool) -> None:
         """Closes a change. If it has failed, the marker continues to cover it."""
         began_ns = state.began.pop(change)
         if has_failed:
@@ -141,7 +141,7 @@ class OpenChanges:
 
     def _advance_later(self, device: str, state: _Device) -> None:
         state.is_settling = True
-        self._later(SETTLE_S, lambda: spawn(self._advance, device, state))
+        self._later(ADVANCE_S, lambda: spawn(self._advance, device, state))
 
     def _advance(self, device: str, state: _Device) -> None:
         """Advances the marker to the oldest change that is open now."""
@@ -186,7 +186,7 @@ class OpenChanges:
             state = self._devices.setdefault(device, _Device(mark, now_ns, now_ns))
             if state.mark is not mark:  # Another green thread has created one first.
                 self._threads.release(device, partial(_retire, mark, now_ns))
-        elif abs(now_ns - state.looked_ns) >= LOOK_EVERY_NS:
+        elif abs(now_ns - state.looked_ns) >= CHECK_EVERY_NS:
             state.looked_ns = now_ns
             if not self._threads.read_short(device, state.mark.is_in_place):
                 self._renew(device, state)
@@ -214,7 +214,7 @@ class OpenChanges:
         return self._clock.now().ticks * _NS_PER_TICK
 
 
-def _retire(mark: ChangeMark, now_ns: int) -> None:
+def _retire(mark: IntentMarker, now_ns: int) -> None:
     """Closes a marker that never covered a change."""
     try:
         mark.set(now_ns, True)

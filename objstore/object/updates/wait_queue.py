@@ -17,7 +17,7 @@ SWEEP_S = 0.05
 _log = logging.getLogger("objstore.object")
 
 
-class Ticket:
+class WaitTicket:
     """One wait. `outcome` is None until a result is set."""
 
     __slots__ = ("outcome", "until", "waiter")
@@ -28,7 +28,7 @@ class Ticket:
         self.waiter: Any = None
 
 
-class WaitingRoom:
+class WaitQueue:
     """The waiting green threads.
 
     timeout_s: The longest wait.
@@ -38,11 +38,11 @@ class WaitingRoom:
     def __init__(self, timeout_s: float, *, grain_s: float = SWEEP_S) -> None:
         self._timeout_s = timeout_s
         self._grain_s = grain_s
-        self._waiting: dict[Ticket, None] = {}
-        self._finished: list[Ticket] = []
+        self._waiting: dict[WaitTicket, None] = {}
+        self._finished: list[WaitTicket] = []
         self._is_sweeping = False
 
-    def wait(self, ticket: Ticket) -> Any:
+    def wait(self, ticket: WaitTicket) -> Any:
         """Waits for the ticket's result and returns it, or None on timeout."""
         ticket.until = monotonic() + self._timeout_s
         ticket.waiter = green.current()
@@ -56,14 +56,14 @@ class WaitingRoom:
             self._waiting.pop(ticket, None)
         return ticket.outcome
 
-    def tell(self, ticket: Ticket, outcome: Any) -> None:
+    def tell(self, ticket: WaitTicket, outcome: Any) -> None:
         """Sets a result, which must not be None. The waiter resumes in the next iteration of the hub."""
         ticket.outcome = outcome
         if not self._finished:
             green.call_after(0, self._wake_finished)
         self._finished.append(ticket)
 
-    def tell_now(self, ticket: Ticket, outcome: Any) -> None:
+    def tell_now(self, ticket: WaitTicket, outcome: Any) -> None:
         """Like tell(), but resumes the waiter immediately. It must be called from a callback of the hub."""
         ticket.outcome = outcome
         _wake(ticket)
@@ -90,7 +90,7 @@ class WaitingRoom:
             _wake(ticket)
 
 
-def _wake(ticket: Ticket) -> None:
+def _wake(ticket: WaitTicket) -> None:
     waiter, ticket.waiter = ticket.waiter, None
     if waiter is None:
         return  # The waiter has timed out or was killed.

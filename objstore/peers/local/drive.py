@@ -11,8 +11,8 @@ import os
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
-from objstore.consistency.sync_state import DIRECTORY, Ballot, Votes
-from objstore.peers.local.response_cache import Stamp
+from objstore.consistency.sync_state import DIRECTORY, SyncState, SyncStateStore
+from objstore.peers.local.response_cache import DirectoryToken
 from objstore.runtime import green
 from objstore.runtime.disk.cached_fs import CachedFs, is_local
 from objstore.runtime.disk.devices import Devices
@@ -33,15 +33,17 @@ class _Checked(NamedTuple):
     until: The expiry, in monotonic seconds.
     """
 
-    ballot: Ballot | None
-    stamp: Stamp | None
+    ballot: SyncState | None
+    stamp: DirectoryToken | None
     until: float
 
 
 class LocalDrive:
     """One drive, for one policy. is_settled tests whether any further change would alter a directory's token."""
 
-    def __init__(self, devices: Devices, name: str, votes: Votes, is_settled: Callable[[Stamp], bool]) -> None:
+    def __init__(
+        self, devices: Devices, name: str, votes: SyncStateStore, is_settled: Callable[[DirectoryToken], bool]
+    ) -> None:
         self.path = f"{devices.root}/{name}"
         self._devices = devices
         self._name = name
@@ -50,15 +52,15 @@ class LocalDrive:
         self._state_path = f"{self.path}/{DIRECTORY}"
         self._fs = CachedFs()
         self._thread = green.ThreadPool(1)
-        self._late: green.Job[Any] | None = None
+        self._late: green.ThreadJob[Any] | None = None
         self._retry_at = 0.0
         self._checked: _Checked | None = None
 
-    def stamp(self, directory: str) -> Stamp:
+    def stamp(self, directory: str) -> DirectoryToken:
         """Returns a directory's change token. Raises OSError, also if the directory is not cached in memory."""
         return _token_of(self._fs.directory_status(directory))
 
-    def is_known_to_vote(self, partition: str) -> bool:
+    def is_known_in_sync(self, partition: str) -> bool:
         """Returns whether a still valid check found the partition in sync, so that the hub may call stamp().
 
         Raises OSError.
@@ -86,10 +88,10 @@ class LocalDrive:
 
     def _is_in_sync(self, partition: str) -> bool:
         """Runs in the thread before the object is read, so that a backfill in between cannot validate older data."""
-        if self.is_known_to_vote(partition):
+        if self.is_known_in_sync(partition):
             return True
         try:
-            token: Stamp | None = _token_of(os.stat(self._state_path))
+            token: DirectoryToken | None = _token_of(os.stat(self._state_path))
         except FileNotFoundError:
             token = None
         may_keep = token is None or self._is_settled(token)
@@ -100,7 +102,7 @@ class LocalDrive:
             self._checked = _Checked(state, token, green.monotonic() + CHECKED_S)
         return state is None or partition in state.partitions
 
-    def _state_token(self) -> Stamp | None:
+    def _state_token(self) -> DirectoryToken | None:
         try:
             return self.stamp(self._state_path)
         except (FileNotFoundError, BlockingIOError):
@@ -108,5 +110,5 @@ class LocalDrive:
             return None
 
 
-def _token_of(status: os.stat_result) -> Stamp:
+def _token_of(status: os.stat_result) -> DirectoryToken:
     return status.st_ino, status.st_mtime_ns, status.st_ctime_ns

@@ -20,7 +20,7 @@ from urllib.parse import unquote
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ROLE_PORTS, ServerSettings
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import backend_path
@@ -28,12 +28,12 @@ from objstore.core.policy import policy_directory
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import HTML
-from objstore.peers.exchange import BackendRequest, Found
+from objstore.peers.exchange import BackendRequest, LocalResponse
 from objstore.peers.local.drive import LocalDrive
-from objstore.peers.local.response_cache import RecentAnswers, Stamp
+from objstore.peers.local.response_cache import DirectoryToken, LocalResponseCache
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.places import LivePlaces
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.cached_fs import CachedFs
@@ -43,11 +43,11 @@ from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
-from objstore.storage.files.reader import DamagedObject, OtherName, open_object
+from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
 from objstore.storage.files.resolve import resolve
 from objstore.wire.consistency.times import TIMES
 from objstore.wire.identity import cluster_id
-from objstore.wire.object_read import CHANGED, WRITTEN, date
+from objstore.wire.object_read import CHANGED, WRITTEN, add_timestamps
 from objstore.wire.request import POLICY_INDEX
 
 BODY_BYTES_AT_MOST = 1 << 16
@@ -58,7 +58,7 @@ _DELETE_AT = "x-delete-at"
 _timestamps_of = itemgetter(WRITTEN, CHANGED)
 
 
-class Drives(NamedTuple):
+class ServerDrives(NamedTuple):
     """The drives of an object server. `memory` is its recon_cache_path."""
 
     devices: Devices
@@ -66,13 +66,13 @@ class Drives(NamedTuple):
 
 
 class LocalObjects:
-    def __init__(self, drives: Mapping[Address, Drives], secrets: HashSecrets) -> None:
+    def __init__(self, drives: Mapping[Address, ServerDrives], secrets: HashSecrets) -> None:
         """Takes the drives of this node's object servers, keyed by each server's address in the rings."""
         self._drives = drives
         self._local: dict[tuple[Address, str, int], LocalDrive] = {}
         self._secrets = secrets
         self._fs = CachedFs()
-        self._recent = RecentAnswers()
+        self._recent = LocalResponseCache()
         self._path = self._partition = self._name = self._hash = ""
         self._declined: BackendRequest | None = None
 
@@ -90,22 +90,24 @@ class LocalObjects:
                 continue  # That server reports the error itself.
             places = LivePlaces(swift_dir, "object", (settings.bind_ip, settings.bind_port or ROLE_PORTS[_SERVER]))
             with guarding(settings.devices, DriveGuard(settings.devices, cluster_id(secrets), places)):
-                here = Drives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
+                here = ServerDrives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
             for ip in local_addresses(settings.bind_ip):
                 drives[ip, settings.bind_port or ROLE_PORTS[_SERVER]] = here
         return cls(drives, secrets) if drives and CachedFs.is_possible() else None
 
-    def has(self, node: Node) -> bool:
+    def has(self, node: ReplicaLocation) -> bool:
         return node.address in self._drives
 
-    def answer(self, node: Node, request: BackendRequest) -> Found | None:
+    def answer(self, node: ReplicaLocation, request: BackendRequest) -> LocalResponse | None:
         """Returns the response that the replica's server would give, or None if the server must be queried."""
         if request is self._declined or node.address not in self._drives:
             return None
         policy_index = _policy_of_plain(request)
         return None if policy_index is None else self._respond(node, request.method, policy_index, request.path)
 
-    def agreed(self, nodes: Sequence[Node], count: int, request: BackendRequest) -> tuple[Node, Found] | None:
+    def agreed(
+        self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
+    ) -> tuple[ReplicaLocation, LocalResponse] | None:
         """Returns one replica's response, if `count` of these replicas are local and have the same version."""
         here = [node for node in nodes if node.address in self._drives]
         if len(here) < count or (policy_index := _policy_of_plain(request)) is None:
@@ -121,18 +123,18 @@ class LocalObjects:
                 return None
         return here[0], found
 
-    def _respond(self, node: Node, method: str, policy_index: int, path: str) -> Found | None:
+    def _respond(self, node: ReplicaLocation, method: str, policy_index: int, path: str) -> LocalResponse | None:
         try:
             address = self._address(node.name, policy_index, path)
             drive = self._drive(node, policy_index)
             directory = DeviceLayout(drive.path).object(address)
             # Check this first, so that a backfill in between cannot validate data that was read earlier.
-            if drive.is_known_to_vote(address.partition):
+            if drive.is_known_in_sync(address.partition):
                 found = self._recent.find(directory, method, drive.stamp(directory))
                 if found is not None:
                     return found
             read = drive.read(address.partition, partial(self._read_with_token, drive, directory, address, method))
-        except (OSError, DomainError, DamagedObject, OtherName):
+        except (OSError, DomainError, DamagedObject, NameMismatch):
             return None
         found, token = read or (None, None)
         if found is not None and token is not None:
@@ -141,13 +143,13 @@ class LocalObjects:
 
     def _read_with_token(
         self, drive: LocalDrive, directory: str, address: ObjectAddress, method: str
-    ) -> tuple[Found | None, Stamp | None]:
+    ) -> tuple[LocalResponse | None, DirectoryToken | None]:
         """Runs in the drive's thread. Returns the response, and the change token under which it may be cached."""
         token = drive.stamp(directory)
         is_settled = self._recent.is_settled(token)
         return self._read(directory, address, method), token if is_settled else None
 
-    def _read(self, directory: str, address: ObjectAddress, method: str) -> Found | None:
+    def _read(self, directory: str, address: ObjectAddress, method: str) -> LocalResponse | None:
         if method == TIMES:
             return self._times(directory)
         stored = open_object(self._fs, directory, address)
@@ -156,12 +158,14 @@ class LocalObjects:
         with stored:
             return _found(stored, method == "GET")
 
-    def _drive(self, node: Node, policy_index: int) -> LocalDrive:
+    def _drive(self, node: ReplicaLocation, policy_index: int) -> LocalDrive:
         key = node.address, node.name, policy_index
         drive = self._local.get(key)
         if drive is None:
             here = self._drives[node.address]
-            sync_state = Votes(here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock())
+            sync_state = SyncStateStore(
+                here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock()
+            )
             drive = self._local[key] = LocalDrive(here.devices, node.name, sync_state, self._recent.is_settled)
         return drive
 
@@ -174,12 +178,12 @@ class LocalObjects:
             self._path = path
         return ObjectAddress(device, self._partition, policy_index, self._name, self._hash)
 
-    def _times(self, directory: str) -> Found | None:
+    def _times(self, directory: str) -> LocalResponse | None:
         live = resolve(self._fs.names(directory))
         if live.timestamp is None or live.data is None:
             return None
         headers = {CHANGED: live.timestamp.internal, WRITTEN: live.data.timestamp.internal}
-        return Found(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
+        return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
 
 
 def _policy_of_plain(request: BackendRequest) -> int | None:
@@ -201,11 +205,11 @@ def object_headers(stored: StoredObject) -> dict[str, str]:
     headers.pop(CONTENT_LENGTH, None)
     headers.setdefault(CONTENT_TYPE, HTML)
     headers[ETAG] = f'"{stored.etag}"'
-    date(headers, stored.timestamp, stored.data_timestamp)
+    add_timestamps(headers, stored.timestamp, stored.data_timestamp)
     return headers
 
 
-def _found(stored: StoredObject, with_body: bool) -> Found | None:
+def _found(stored: StoredObject, with_body: bool) -> LocalResponse | None:
     if _DELETE_AT in stored.headers or (with_body and stored.size > BODY_BYTES_AT_MOST):
         return None
     body = b""
@@ -216,4 +220,4 @@ def _found(stored: StoredObject, with_body: bool) -> Found | None:
         body = cached
     headers = object_headers(stored)
     headers[CONTENT_LENGTH] = str(stored.size)
-    return Found(ResponseHead(HTTPStatus.OK, "", headers, len(body), False, True), body)
+    return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, len(body), False, True), body)

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.http.protocol.head import ResponseHead
-from objstore.peers.exchange import Found
+from objstore.peers.exchange import LocalResponse
 
 BYTES_AT_MOST = 32 << 20
 """The size of the whole cache. The least recently used entries are evicted."""
@@ -24,16 +24,16 @@ _HEAD_BYTES = 2048
 _TICK_NS = 100_000_000
 """This exceeds the timestamp granularity of any kernel."""
 
-Stamp = tuple[int, int, int]
+DirectoryToken = tuple[int, int, int]
 """A directory's change token: its inode, mtime and ctime."""
 
 
 class _Kept(NamedTuple):
-    stamp: Stamp
-    found: Found
+    stamp: DirectoryToken
+    found: LocalResponse
 
 
-class RecentAnswers:
+class LocalResponseCache:
     """The cached responses, keyed by the object's directory and the request method."""
 
     def __init__(self, now_ns: Callable[[], int] = time.time_ns) -> None:
@@ -42,7 +42,7 @@ class RecentAnswers:
         self._kept: OrderedDict[tuple[str, str], _Kept] = OrderedDict()
         self._bytes = 0
 
-    def find(self, directory: str, method: str, stamp: Stamp) -> Found | None:
+    def find(self, directory: str, method: str, stamp: DirectoryToken) -> LocalResponse | None:
         """Returns a cached response or None. `stamp` is the directory's token, taken after the request arrived."""
         key = (directory, method)
         kept = self._kept.get(key)
@@ -54,18 +54,18 @@ class RecentAnswers:
         self._kept.move_to_end(key)
         head = kept.found.head
         # Copy the headers, because the caller may change them.
-        return Found(
+        return LocalResponse(
             ResponseHead(head.status, head.reason, dict(head.headers), head.length, False, True), kept.found.body
         )
 
-    def is_settled(self, stamp: Stamp) -> bool:
+    def is_settled(self, stamp: DirectoryToken) -> bool:
         """Returns whether any further change will alter the directory's token.
 
         Call this before reading the directory, so that changes during a slow read are detected.
         """
         return self._now_ns() - max(stamp[1:]) >= _TICK_NS
 
-    def keep(self, directory: str, method: str, stamp: Stamp, found: Found) -> None:
+    def keep(self, directory: str, method: str, stamp: DirectoryToken, found: LocalResponse) -> None:
         """Caches a response. `stamp` must have been stable (is_settled) before the directory was read."""
         if len(found.body) > BODY_BYTES_AT_MOST:
             return
@@ -82,5 +82,5 @@ class RecentAnswers:
             self._bytes -= _cost(kept.found)
 
 
-def _cost(found: Found) -> int:
+def _cost(found: LocalResponse) -> int:
     return _HEAD_BYTES + len(found.body)

@@ -21,7 +21,7 @@ from collections.abc import Callable
 from itertools import chain, repeat
 from typing import NamedTuple
 
-from objstore.core.http.conditional import OF_WRITES
+from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import title
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
@@ -30,41 +30,41 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.in_doubt_writes import Settlement
-from objstore.proxy.consistency.promises import Outcome, Promises
+from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
+from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.responses import failure
-from objstore.proxy.services import Place, Services
-from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
-from objstore.wire.consistency.promise import Order
-from objstore.wire.consistency.times import NOTHING, Times
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 
-PATIENCE_S = 20.0
+CONTENTION_TIMEOUT_S = 20.0
 """How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
-TURNS = 5
+WRITE_ATTEMPTS = 5
 """How often a write is attempted if it arrives too late for its promises each time."""
 _PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
 def is_conditional(request: Request) -> bool:
-    return CONDITION in request.environ or any(request.header(name) is not None for name in OF_WRITES)
+    return CONDITION in request.environ or any(request.header(name) is not None for name in WRITE_CONDITIONS)
 
 
-def may_be_stored(write: Write) -> bool:
+def may_be_stored(write: ReplicatedWrite) -> bool:
     """Returns whether a primary has, or may have, a promised write that arrived too late on most of them."""
     is_open = any(node.index is not None for node in write.replicas.unanswered | write.replicas.erred)
     return is_open or any(is_success(reply.status) for reply in write.replies)
 
 
-class Turn(NamedTuple):
+class WriteAttempt(NamedTuple):
     """The timestamp and order of one attempt to write. With may_only_create, each server checks that the name is
     free."""
 
     stamp: Timestamp
-    order: Order = Order.BY_DATE
+    order: WriteOrder = WriteOrder.BY_DATE
     may_only_create: bool = False
 
     @property
@@ -74,24 +74,24 @@ class Turn(NamedTuple):
 
     @property
     def is_promised(self) -> bool:
-        return self.order is Order.PROMISED
+        return self.order is WriteOrder.PROMISED
 
 
-class Comparison:
+class ConditionalWrite:
     """The conditional write of one request."""
 
     def __init__(
-        self, services: Services, place: Place, request: Request, headers: Headers, *, use_replication: bool
+        self, services: Services, place: RingLocation, request: Request, headers: Headers, *, use_replication: bool
     ) -> None:
         """Takes the headers of the write without its conditions."""
         self._services = services
         self._place = place
         self._request = request
-        conditions = [(title(name), value) for name in OF_WRITES if (value := request.header(name)) is not None]
+        conditions = [(title(name), value) for name in WRITE_CONDITIONS if (value := request.header(name)) is not None]
         self._read_headers = [*headers, *conditions]
         self._use_replication = use_replication
-        self._promises = Promises(services, place, headers, use_replication=use_replication)
-        self._resolver = Settlement(services, place, headers, use_replication=use_replication)
+        self._promises = PromiseRound(services, place, headers, use_replication=use_replication)
+        self._resolver = InDoubtResolver(services, place, headers, use_replication=use_replication)
         self._seen = NOTHING
         self._read_count = 0
         self._has_read = False
@@ -121,11 +121,11 @@ class Comparison:
             assert read.winner.head is not None
             status, headers = read.winner.head.status, read.winner.head.headers
             read.winner.discard()
-            self._seen = Times.of(True, headers)
+            self._seen = ReplicaTimes.of(True, headers)
             if not is_success(status):
                 return failure(HTTPStatus.PRECONDITION_FAILED)
         elif read.status == HTTPStatus.NOT_FOUND:
-            self._seen = Times.of(False, read.heads.get(read.status, {}))
+            self._seen = ReplicaTimes.of(False, read.heads.get(read.status, {}))
             if self._request.header("if-match") is not None:
                 return failure(HTTPStatus.PRECONDITION_FAILED)
         else:
@@ -135,9 +135,9 @@ class Comparison:
         self._has_read = refusal is None
         return refusal
 
-    def admit(self, fixed: Timestamp | None) -> Turn | Response:
+    def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
         """Obtains the promises and returns the attempt, or an error response. fixed is a timestamp already chosen."""
-        give_up_s = green.monotonic() + PATIENCE_S
+        give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
         for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
             # The last read can be reused, because servers promise nothing if the object has changed since. After a long
             # upload, however, the object may have expired.
@@ -149,16 +149,16 @@ class Comparison:
                 return failure(HTTPStatus.CONFLICT)
             stamp = fixed or after(max(self._seen.touched, self._promises.unsettled), self._services.clock.now())
             outcome = self._promises.ask(stamp, self._seen)
-            if outcome is Outcome.GIVEN:
+            if outcome is PromiseOutcome.GIVEN:
                 if self._rules_out_others(stamp):
-                    return Turn(stamp, Order.PROMISED)
+                    return WriteAttempt(stamp, WriteOrder.PROMISED)
                 self._promises.withdraw(stamp, self._promises.given)
                 gets_new_timestamp = fixed is None and self._request.method != "POST"
                 if not gets_new_timestamp and self._resolver.run() is None:
                     break
-            if outcome is Outcome.UNKNOWN:
-                return Turn(stamp, may_only_create=self._request.header("if-none-match") == "*")
-            if outcome is Outcome.NO_QUORUM or green.monotonic() > give_up_s:
+            if outcome is PromiseOutcome.UNKNOWN:
+                return WriteAttempt(stamp, may_only_create=self._request.header("if-none-match") == "*")
+            if outcome is PromiseOutcome.NO_QUORUM or green.monotonic() > give_up_s:
                 break
             green.sleep(random.uniform(0, pause_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
@@ -168,9 +168,11 @@ class Comparison:
         unsettled = self._promises.unsettled
         return not unsettled.is_set() or (stamp > unsettled and self._request.method != "POST")
 
-    def carry_out(self, fixed: Timestamp | None, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
+    def carry_out(
+        self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]
+    ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() under promises. Returns the timestamp and the result, or an error response."""
-        for _ in range(TURNS):
+        for _ in range(WRITE_ATTEMPTS):
             attempt = self.admit(fixed)
             if isinstance(attempt, Response):
                 return attempt

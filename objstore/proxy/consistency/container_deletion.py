@@ -20,11 +20,11 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.proxy.consistency.container_write import ContainerWrites
-from objstore.proxy.consistency.database_timestamps import Date
-from objstore.proxy.info_cache import Infos
-from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
+from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.responses import failure, write_response
 from objstore.proxy.shards.deletion import deletion_refusal
-from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
@@ -33,7 +33,7 @@ from objstore.wire.container_info import settings
 
 CLOSED_S = 5.0
 """The longest time between closing a container and the request that deletes it."""
-PATIENCE_S = 8.0
+OUTCOME_TIMEOUT_S = 8.0
 """How long other requests wait for the outcome."""
 _POLL_INTERVAL_S = 0.05
 _PAUSES_S = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 1.6, 1.6)
@@ -43,7 +43,7 @@ _PAUSES_S = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 1.6, 1.6)
 class ContainerDeletions:
     """The container deletion protocol. There is one instance per worker."""
 
-    def __init__(self, infos: Infos, writes: ContainerWrites) -> None:
+    def __init__(self, infos: InfoCache, writes: ContainerWrites) -> None:
         self._infos = infos
         self._writes = writes
 
@@ -76,7 +76,7 @@ class ContainerDeletions:
             is_begun = is_begun or any(is_success(reply.status) for reply in write.replies)
             if not is_begun:
                 self._open(request, account, container)
-                return write_answer(write)
+                return write_response(write)
             after = self._infos.container_with_rows(request.environ, account, container)
             if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
                 # The replicas that were read rejected the DELETE, and have not heard from the one that applied it.
@@ -95,7 +95,7 @@ class ContainerDeletions:
         info = self._infos.container(request.environ, account, container)
         if not info.is_closed:
             return info
-        until_s = green.monotonic() + PATIENCE_S
+        until_s = green.monotonic() + OUTCOME_TIMEOUT_S
         while info.is_closed and green.monotonic() < until_s:
             green.sleep(_POLL_INTERVAL_S)
             info = self._infos.container(request.environ, account, container, fresh=True)
@@ -112,7 +112,7 @@ class ContainerDeletions:
         """
         if not self._infos.is_strong:
             return None
-        until_s = green.monotonic() + PATIENCE_S
+        until_s = green.monotonic() + OUTCOME_TIMEOUT_S
         info = self._infos.container_leased(request.environ, account, container)
         while info.is_closed and green.monotonic() < until_s:
             green.sleep(_POLL_INTERVAL_S)
@@ -122,13 +122,15 @@ class ContainerDeletions:
             return HTTPStatus.NOT_FOUND if info.was_deleted else None
         return HTTPStatus.NOT_FOUND if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE
 
-    def _close(self, request: Request, account: str, container: str) -> tuple[ContainerInfo, Date] | Response:
+    def _close(
+        self, request: Request, account: str, container: str
+    ) -> tuple[ContainerInfo, DatabaseTimestamp] | Response:
         """Closes the container. Returns its info and the timestamp for its deletion, or an error response."""
         for _ in range(ATTEMPTS):
             give_up_s = green.monotonic() + CLOSED_S
             write = self._post_state(request, account, container, CLOSED)
             if not is_success(write.status):
-                return write_answer(write)
+                return write_response(write)
             # Choose the timestamp before the check: an object that the check misses is then newer, and survives.
             date = self._writes.date(request, account, container)
             info = self._inspect(request, account, container)
@@ -165,7 +167,7 @@ class ContainerDeletions:
         """Reopens the container. If this reaches too few replicas, the next request that waits repeats it."""
         self._post_state(request, account, container, OPEN)
 
-    def _post_state(self, request: Request, account: str, container: str, header: tuple[str, str]) -> Write:
+    def _post_state(self, request: Request, account: str, container: str, header: tuple[str, str]) -> ReplicatedWrite:
         return self._writes.send(request, "POST", account, container, [OF_METADATA, header])
 
 

@@ -10,13 +10,13 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.database_timestamps import Date, date_of
-from objstore.proxy.consistency.row_quorum import is_majority, takers
+from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp, choose_timestamp
+from objstore.proxy.consistency.row_quorum import is_majority, targets_with_row
 from objstore.proxy.headers import trace_headers
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.services import Services, uses_replication
-from objstore.proxy.write.replicated_write import Write
-from objstore.proxy.write.update_targets import Headers, Servers, deal, same_for_all, target_headers
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.update_targets import Headers, Servers, assign_targets, same_for_all, target_headers
 from objstore.wire.container_change import FINAL
 from objstore.wire.update_targets import ACCOUNT, targets_of
 
@@ -24,13 +24,13 @@ from objstore.wire.update_targets import ACCOUNT, targets_of
 class ContainerWrites:
     """The writer of container changes. There is one instance per worker."""
 
-    def __init__(self, services: Services, infos: Infos) -> None:
+    def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
 
-    def date(self, request: Request, account: str, container: str) -> Date | None:
+    def date(self, request: Request, account: str, container: str) -> DatabaseTimestamp | None:
         """Returns the timestamp for the request's change, or None if no majority responds. Raises BadRequest."""
-        return date_of(self._services, request, self._services.container_place(account, container))
+        return choose_timestamp(self._services, request, self._services.container_place(account, container))
 
     def send(
         self,
@@ -39,8 +39,8 @@ class ContainerWrites:
         account: str,
         container: str,
         headers: Headers,
-        date: Date | None = None,
-    ) -> Write:
+        date: DatabaseTimestamp | None = None,
+    ) -> ReplicatedWrite:
         """Sends a change on behalf of a request. Every proxy sees the change when this returns.
 
         date: The timestamp of the change; None for the proxy's own bookkeeping.
@@ -50,16 +50,16 @@ class ContainerWrites:
         replicated = uses_replication(environ)
         owner = services.account_place(account)
         updates_account = method != "POST"
-        date = date or Date(services.clock.now())
-        own = [*headers, *([FINAL] if date.is_final else []), *services.holder_headers, *trace_headers(environ)]
+        date = date or DatabaseTimestamp(services.clock.now())
+        own = [*headers, *([FINAL] if date.is_final else []), *services.lessee_headers, *trace_headers(environ)]
 
-        def write(timestamp: Timestamp) -> Write:
+        def write(timestamp: Timestamp) -> ReplicatedWrite:
             common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal), *own, ("Content-Length", "0")]
 
             def telling(servers: Servers) -> list[BackendRequest]:
                 update_headers = [
                     target_headers(ACCOUNT, owner.partition, nodes, use_replication=replicated)
-                    for nodes in deal(owner.members, servers)
+                    for nodes in assign_targets(owner.members, servers)
                 ]
                 return [BackendRequest(method, place.path, [*common, *each]) for each in update_headers]
 
@@ -75,12 +75,12 @@ class ContainerWrites:
         self._infos.await_leases(written)
         return written
 
-    def is_listed(self, request: Request, account: str, container: str, write: Write) -> bool:
+    def is_listed(self, request: Request, account: str, container: str, write: ReplicatedWrite) -> bool:
         """Returns whether every later listing of the account includes a PUT that has a final timestamp.
 
         The container servers usually ensure this. Otherwise the proxy sends the row itself.
         """
-        taken = takers(ACCOUNT, write.replicas.requests, write.replies)
+        taken = targets_with_row(ACCOUNT, write.replicas.requests, write.replies)
         is_taken = is_majority(self._services, self._services.account_place(account), taken)
         return is_taken or self.bring_row(request, account, container)
 

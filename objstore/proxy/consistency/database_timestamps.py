@@ -15,35 +15,35 @@ import math
 from collections.abc import Callable
 from typing import NamedTuple
 
-from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.read.primary_calls import PrimaryCalls
-from objstore.proxy.services import Place, Services, uses_replication
-from objstore.proxy.write.replicated_write import Write
-from objstore.proxy.write.timestamps import after, dated, timestamp_of
+from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.timestamps import after, timestamp_of, write_with_retries
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import LATEST, TIMES, timestamp_in
 
 
-class Date(NamedTuple):
+class DatabaseTimestamp(NamedTuple):
     """The timestamp of a change. If is_final, it follows all acknowledged changes, and the change can be resent
     freely."""
 
     stamp: Timestamp
     is_final: bool = False
 
-    def written(self, request: Request, clock: Clock, write: Callable[[Timestamp], Write]) -> Write:
-        return write(self.stamp) if self.is_final else dated(request, clock, self.stamp, write)[1]
+    def written(self, request: Request, clock: Clock, write: Callable[[Timestamp], ReplicatedWrite]) -> ReplicatedWrite:
+        return write(self.stamp) if self.is_final else write_with_retries(request, clock, self.stamp, write)[1]
 
 
-def date_of(services: Services, request: Request, place: Place) -> Date | None:
+def choose_timestamp(services: Services, request: Request, place: RingLocation) -> DatabaseTimestamp | None:
     """Returns the timestamp for a client's change, or None if no majority responds. Raises BadRequest."""
     if request.header("x-timestamp") is not None or not services.settings.is_strong:
-        return Date(timestamp_of(request, services.clock))
+        return DatabaseTimestamp(timestamp_of(request, services.clock))
     query = BackendRequest(TIMES, place.path, trace_headers(request.environ))
     calls = services.primary_calls(place, query, uses_replication(request.environ))
     try:
@@ -53,7 +53,7 @@ def date_of(services: Services, request: Request, place: Place) -> Date | None:
     if responses is None:
         return None
     latest = max(responses.latest, default=ZERO)
-    return Date(after(latest, services.clock.now()), is_final=not responses.has_unknown)
+    return DatabaseTimestamp(after(latest, services.clock.now()), is_final=not responses.has_unknown)
 
 
 class _Responses(NamedTuple):
@@ -71,7 +71,7 @@ def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
     calls.ask_all(calls.how_new)
     unknown: set[int] = set()
     responded = 0
-    latest, in_sync, until_s = [], Voters(calls.seats), math.inf
+    latest, in_sync, until_s = [], InSyncReplicas(calls.seats), math.inf
     while calls.active and green.monotonic() < until_s:
         for node, head in calls.wait_for_heads(until_s):
             if LATEST in head.headers:

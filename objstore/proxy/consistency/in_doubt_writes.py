@@ -17,17 +17,17 @@ from collections.abc import Sequence, Set
 from functools import reduce
 from typing import NamedTuple
 
-from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.promises import Promises
-from objstore.proxy.services import Place, Services
+from objstore.proxy.consistency.promises import PromiseRound
+from objstore.proxy.services import RingLocation, Services
 from objstore.runtime import green
-from objstore.wire.consistency.promise import PROMISE, Unkept, plain_headers
-from objstore.wire.consistency.times import NOTHING, Times
+from objstore.wire.consistency.promise import PROMISE, UnresolvedPromise, plain_headers
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 
-PATIENCE_S = 12.0
+RESOLVE_TIMEOUT_S = 12.0
 """Exceeds the life of a promise."""
 _PAUSE_S = 0.05
 
@@ -40,30 +40,30 @@ class _ReplicaStates(NamedTuple):
     voters: The indexes of the in-sync members.
     """
 
-    copies: dict[int, Times]
-    unkept: Sequence[Unkept]
+    copies: dict[int, ReplicaTimes]
+    unkept: Sequence[UnresolvedPromise]
     is_whole: bool
     voters: Set[int]
 
 
-class Settlement:
+class InDoubtResolver:
     """Resolves the in-doubt writes of one object. `headers` are those of any request for the object."""
 
     def __init__(
-        self, services: Services, place: Place, headers: Sequence[tuple[str, str]], *, use_replication: bool
+        self, services: Services, place: RingLocation, headers: Sequence[tuple[str, str]], *, use_replication: bool
     ) -> None:
         self._services = services
         self._place = place
         self._request = BackendRequest(PROMISE, place.path, plain_headers(headers))
         self._use_replication = use_replication
 
-    def run(self) -> Times | None:
+    def run(self) -> ReplicaTimes | None:
         """Returns the oldest version that reads can see from now on, or None if a write remains in doubt."""
-        give_up_s = green.monotonic() + PATIENCE_S
+        give_up_s = green.monotonic() + RESOLVE_TIMEOUT_S
         waiting: set[Timestamp] | None = None
         queries_all = False
         while green.monotonic() < give_up_s and (states := self._query(queries_all)) is not None:
-            newest = reduce(Times.joined, states.copies.values(), NOTHING)
+            newest = reduce(ReplicaTimes.joined, states.copies.values(), NOTHING)
             # Ignore promises made from now on: they belong to later writes, and there may be no end of them.
             unresolved = [each for each in states.unkept if each.is_open(newest)]
             unresolved = [each for each in unresolved if waiting is None or each.stamp in waiting]
@@ -86,7 +86,7 @@ class Settlement:
         """Queries a majority, or all members that respond. Returns None without a majority."""
         calls = self._services.primary_calls(self._place, self._request, self._use_replication)
         calls.how_new = calls.request
-        count, in_sync = len(calls.nodes), Voters(calls.seats)
+        count, in_sync = len(calls.nodes), InSyncReplicas(calls.seats)
         wanted = count if queries_all else calls.seats.majority
         copies, unresolved, responded = {}, [], 0
         try:
@@ -98,8 +98,8 @@ class Settlement:
                     in_sync.record(node, head.headers)
                     # Any other status comes from a server that does not support this query, and so records no promises.
                     if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-                        copies[node.index or 0] = Times.of(head.status == HTTPStatus.OK, head.headers)
-                        unresolved += Unkept.all_in(head.headers)
+                        copies[node.index or 0] = ReplicaTimes.of(head.status == HTTPStatus.OK, head.headers)
+                        unresolved += UnresolvedPromise.all_in(head.headers)
         finally:
             calls.close()
         is_quorate = len(in_sync.seats) >= calls.seats.majority or responded == count
@@ -121,6 +121,8 @@ class Settlement:
         return True
 
     def _release(self, timestamps: set[Timestamp]) -> None:
-        promises = Promises(self._services, self._place, self._request.headers, use_replication=self._use_replication)
+        promises = PromiseRound(
+            self._services, self._place, self._request.headers, use_replication=self._use_replication
+        )
         for timestamp in sorted(timestamps):
             promises.withdraw(timestamp, self._place.members)

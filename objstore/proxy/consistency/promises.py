@@ -5,55 +5,61 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum
 
-from objstore.consistency.in_sync_replicas import Voters
-from objstore.consistency.joint_quorum import seats_of
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
-from objstore.proxy.services import Place, Services
-from objstore.ring.model import Node
+from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_some
+from objstore.proxy.services import RingLocation, Services
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.consistency.promise import PROMISE, Unkept, plain_headers, question, withdrawal
-from objstore.wire.consistency.times import Times
+from objstore.wire.consistency.promise import (
+    PROMISE,
+    UnresolvedPromise,
+    plain_headers,
+    promise_headers,
+    release_headers,
+)
+from objstore.wire.consistency.times import ReplicaTimes
 
-PATIENCE_S = 2.0
+PROMISE_TIMEOUT_S = 2.0
 """How long servers may take to promise. storage/files/promises.py allows for slightly more."""
 
 
-class Outcome(Enum):
+class PromiseOutcome(Enum):
     GIVEN = "a majority has promised"
     REFUSED = "the object has changed, or another write holds the promise"
     UNKNOWN = "a server does not support promises"
     NO_QUORUM = "no majority has responded"
 
 
-class Promises:
+class PromiseRound:
     """Requests and releases promises for one object. `headers` are those of any request for the object."""
 
     def __init__(
-        self, services: Services, place: Place, headers: Sequence[tuple[str, str]], *, use_replication: bool
+        self, services: Services, place: RingLocation, headers: Sequence[tuple[str, str]], *, use_replication: bool
     ) -> None:
         self._services = services
         self._place = place
         self._headers = plain_headers(headers)
         self._use_replication = use_replication
-        self.given: list[Node] = []
+        self.given: list[ReplicaLocation] = []
         self.unsettled = ZERO
         """The timestamp of the latest in-doubt write that the promising servers had promised earlier."""
 
-    def ask(self, stamp: Timestamp, seen: Times) -> Outcome:
+    def ask(self, stamp: Timestamp, seen: ReplicaTimes) -> PromiseOutcome:
         """Requests promises for a write with this timestamp, provided that the object is still as `seen`.
 
         Promises that do not add up to a majority are released.
         """
         members = self._place.members
-        slots = seats_of(members)
+        slots = replica_slots_of(members)
         needed = slots.majority
-        pending = self._start(members, question(stamp, seen))
-        deadline_s = green.monotonic() + PATIENCE_S
+        pending = self._start(members, promise_headers(stamp, seen))
+        deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
         statuses: list[int] = []
-        self.given, self.unsettled, in_sync = [], ZERO, Voters(slots)
+        self.given, self.unsettled, in_sync = [], ZERO, InSyncReplicas(slots)
         while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             completed = wait_for_some(pending, deadline_s)
             if not completed:
@@ -64,7 +70,9 @@ class Promises:
                 statuses.append(status)
                 if exchange.head is not None and is_success(status):
                     self.given.append(exchange.node)
-                    earlier = [each.stamp for each in Unkept.all_in(exchange.head.headers) if each.is_open(seen)]
+                    earlier = [
+                        each.stamp for each in UnresolvedPromise.all_in(exchange.head.headers) if each.is_open(seen)
+                    ]
                     self.unsettled = max([self.unsettled, *earlier])
                     in_sync.record(exchange.node, exchange.head.headers)
             if len(in_sync.seats) == needed:
@@ -76,16 +84,16 @@ class Promises:
         # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
         is_given = len(in_sync.seats) >= needed or len(self.given) == len(members)
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
-            return Outcome.GIVEN
+            return PromiseOutcome.GIVEN
         self.withdraw(stamp, self.given)
         if HTTPStatus.METHOD_NOT_ALLOWED in statuses:
-            return Outcome.UNKNOWN
-        return Outcome.REFUSED if HTTPStatus.CONFLICT in statuses else Outcome.NO_QUORUM
+            return PromiseOutcome.UNKNOWN
+        return PromiseOutcome.REFUSED if HTTPStatus.CONFLICT in statuses else PromiseOutcome.NO_QUORUM
 
-    def withdraw(self, stamp: Timestamp, nodes: Sequence[Node]) -> None:
+    def withdraw(self, stamp: Timestamp, nodes: Sequence[ReplicaLocation]) -> None:
         """Releases the promises for a write that will not be sent. A server that misses this lets its promise
         expire."""
-        pending = self._start(nodes, withdrawal(stamp))
+        pending = self._start(nodes, release_headers(stamp))
         deadline_s = green.monotonic() + self._place.settings.post_quorum_timeout
         while pending and (completed := wait_for_some(pending, deadline_s)):
             for exchange in completed:
@@ -94,12 +102,12 @@ class Promises:
         for exchange in pending:
             exchange.discard()
 
-    def _start(self, nodes: Sequence[Node], own: Sequence[tuple[str, str]]) -> list[Exchange]:
+    def _start(self, nodes: Sequence[ReplicaLocation], own: Sequence[tuple[str, str]]) -> list[BackendExchange]:
         request = BackendRequest(PROMISE, self._place.path, [*self._headers, *own])
         caller = self._services.caller
         return [caller.start(node, request, use_replication=self._use_replication) for node in nodes]
 
-    def _status_of(self, exchange: Exchange) -> int:
+    def _status_of(self, exchange: BackendExchange) -> int:
         """Returns the status of the response, or 503 if there was none."""
         if exchange.head is None:
             assert exchange.failure is not None

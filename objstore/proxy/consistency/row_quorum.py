@@ -15,13 +15,13 @@ from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
-from objstore.proxy.services import Place, Services
+from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_some
+from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import WriteReply
 from objstore.proxy.write.update_targets import Headers
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.update_targets import AGAIN, CONTAINER, LISTED, Target, decode, encode, taken_of, targets_of
+from objstore.wire.update_targets import AGAIN, CONTAINER, LISTED, UpdateTarget, decode, encode, taken_of, targets_of
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
 """The pause before each attempt to resend the write."""
@@ -31,7 +31,7 @@ def is_in_doubt(
     services: Services,
     requests: Sequence[BackendRequest],
     replies: Iterable[WriteReply],
-    rows: Place,
+    rows: RingLocation,
     *,
     is_shard: bool = False,
 ) -> bool:
@@ -47,12 +47,12 @@ def is_in_doubt(
     if is_shard:
         # The proxy holds no lease on a shard, so it has not learned which of its members the servers' rings list.
         services.refresh_members(rows)
-    return not is_majority(services, rows, takers(CONTAINER, requests, replies))
+    return not is_majority(services, rows, targets_with_row(CONTAINER, requests, replies))
 
 
-def takers(kind: str, requests: Sequence[BackendRequest], replies: Iterable[WriteReply]) -> set[Target]:
+def targets_with_row(kind: str, requests: Sequence[BackendRequest], replies: Iterable[WriteReply]) -> set[UpdateTarget]:
     """Returns the update targets that have stored the row of a write. kind is as in wire/update_targets.py."""
-    taken: set[Target] = set()
+    taken: set[UpdateTarget] = set()
     for reply in replies:
         request = requests[reply.slot] if reply.slot < len(requests) else None
         if request is not None and is_done(request.method, reply.status):
@@ -61,11 +61,11 @@ def takers(kind: str, requests: Sequence[BackendRequest], replies: Iterable[Writ
     return taken
 
 
-def is_brought(
+def resend_row(
     services: Services,
-    place: Place,
-    rows: Place,
-    stored: Collection[Node],
+    place: RingLocation,
+    rows: RingLocation,
+    stored: Collection[ReplicaLocation],
     method: str,
     headers: Headers,
     etag: str,
@@ -98,7 +98,7 @@ def is_brought(
     return False
 
 
-def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> bool:
+def is_majority(services: Services, rows: RingLocation, taken: Collection[UpdateTarget]) -> bool:
     """Returns whether these targets are all replicas of the database, or a quorum of those that count."""
     places = {(target.address, target.device) for target in taken}
     stored = [
@@ -109,7 +109,9 @@ def is_majority(services: Services, rows: Place, taken: Collection[Target]) -> b
     return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
 
 
-def _targets_reached(services: Services, exchange: Exchange, targets: Sequence[Target]) -> Collection[Target] | None:
+def _targets_reached(
+    services: Services, exchange: BackendExchange, targets: Sequence[UpdateTarget]
+) -> Collection[UpdateTarget] | None:
     """Returns the targets that have the row, or None if the server did not respond or has not applied the write.
 
     If the server has a newer version, the row is that of the newer version.

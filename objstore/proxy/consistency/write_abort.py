@@ -27,12 +27,12 @@ from objstore.consistency.write_quorum import majority
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.services import Place, Services
-from objstore.wire.consistency.promise import PROMISE, Passage, plain_headers, withdrawal_of_write
+from objstore.proxy.services import RingLocation, Services
+from objstore.wire.consistency.promise import PROMISE, WritePropagation, abort_headers, plain_headers
 from objstore.wire.consistency.times import PRIMARIES, devices_in
 
 
-def reach(primaries: Set[int], holders: Set[int], answers: Mapping[int, Passage]) -> Set[int]:
+def possible_replicas(primaries: Set[int], holders: Set[int], answers: Mapping[int, WritePropagation]) -> Set[int]:
     """Returns the IDs of the drives that may have a write or may still receive it.
 
     holders: The drives that have stored the write for its proxy, or may have.
@@ -47,9 +47,9 @@ def reach(primaries: Set[int], holders: Set[int], answers: Mapping[int, Passage]
     return holders | {device for propagation in answers.values() for device in propagation.given & unresponsive}
 
 
-def is_withdrawn(
+def abort_write(
     services: Services,
-    place: Place,
+    place: RingLocation,
     headers: Sequence[tuple[str, str]],
     stamp: Timestamp,
     holders: Set[int],
@@ -71,9 +71,9 @@ def is_withdrawn(
 
     if seat_count(holders) >= needed:
         return False
-    request_headers = [*plain_headers(headers), *withdrawal_of_write(stamp, sorted(primaries))]
+    request_headers = [*plain_headers(headers), *abort_headers(stamp, sorted(primaries))]
     calls = services.primary_calls(place, BackendRequest(PROMISE, place.path, request_headers), use_replication)
-    responses: dict[int, Passage] = {}
+    responses: dict[int, WritePropagation] = {}
     responded: set[int] = set()
     try:
         calls.ask_all(calls.request)
@@ -81,10 +81,10 @@ def is_withdrawn(
             for node, head in calls.wait_for_heads():
                 # A server that does not support the request does not perform read repair either.
                 if is_success(head.status) or head.status == HTTPStatus.METHOD_NOT_ALLOWED:
-                    responses[node.id] = Passage.of(head.headers)
+                    responses[node.id] = WritePropagation.of(head.headers)
                     responded.add(node.index or 0)
                     primaries.update(devices_in(head.headers.get(PRIMARIES)))
-            reached = reach(primaries, holders | (handoffs & primaries), responses)
+            reached = possible_replicas(primaries, holders | (handoffs & primaries), responses)
             if calls.seats.is_majority(responded) and seat_count(reached) < needed:
                 return True
         return False

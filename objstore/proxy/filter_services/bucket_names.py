@@ -14,14 +14,14 @@ import json
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from objstore.consistency.joint_quorum import seats_of
+from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.errors import DomainError
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.services import Services
 from objstore.runtime import green
 from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
@@ -62,7 +62,7 @@ _NOTHING = _Known(None, 0.0, -1)
 class ClaimedNames:
     """The worker's implementation of BucketNames."""
 
-    def __init__(self, services: Services, infos: Infos) -> None:
+    def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
         self._calls: NodeClient = direct_client()
@@ -143,7 +143,7 @@ class ClaimedNames:
         responses = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
         usable = [reply for reply in responses if reply.is_success or reply.status == 404]
         responded = {reply.node.index or 0 for reply in usable}
-        if not usable or (is_majority and not seats_of(nodes).is_majority(responded)):
+        if not usable or (is_majority and not replica_slots_of(nodes).is_majority(responded)):
             raise _TooFew(f"{len(usable)} of {len(nodes)} servers responded to the lookup of bucket {bucket!r}")
         rows = {
             row["name"]: row["last_modified"] for reply in usable if reply.is_success for row in json.loads(reply.body)

@@ -15,14 +15,14 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.services import Services
 from objstore.proxy.write.update_targets import same_for_all
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.container_update import ContainerUpdate, update_request
 
 _ROWS_AT_ONCE = 500
 _QUEUES_AT_ONCE = 10
 
 
-class Deletions:
+class DeferredDeletions:
     """The worker's implementation of DeletionService."""
 
     def __init__(self, services: Services) -> None:
@@ -35,7 +35,7 @@ class Deletions:
         for obj in objects:
             row = self._queue.deletion(now, (account, container, obj), now)
             by_container.setdefault(row.container, []).append(row)
-        return all(several(_QUEUES_AT_ONCE, lambda rows: self._add(environ, rows), list(by_container.values())))
+        return all(bounded_map(_QUEUES_AT_ONCE, lambda rows: self._add(environ, rows), list(by_container.values())))
 
     def _add(self, environ: Environ, rows: list[ContainerUpdate]) -> bool:
         """Adds entries to one queue container. The first is sent alone, which creates the container; the rest in

@@ -21,17 +21,17 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, SmallObject
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import child_environ
-from objstore.peers.exchange import BackendRequest, Exchange, wait_for_some
-from objstore.proxy.filter_services.streamed_bodies import Arrivals, ArrivingBody
+from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_some
+from objstore.proxy.filter_services.streamed_bodies import MultiBodyResponse, StreamedBody
 from objstore.proxy.headers import trace_headers
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.routing import Refusal, route
-from objstore.proxy.services import Place, Services, uses_replication
-from objstore.ring.model import Node
+from objstore.proxy.routing import RoutingFailure, route
+from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire import collect as wire
-from objstore.wire.collect import HELD_BYTES, Wanted
+from objstore.wire.collect import HELD_BYTES, CollectItem
 from objstore.wire.request import of_policy
 
 RETRY_S = 600.0
@@ -40,7 +40,7 @@ _PLAIN_INSIDE = frozenset({"slo", "dlo", "versioned_writes", "symlink", "proxy_l
 """The filters that return a plain object (wire/collect.py) exactly as it is stored."""
 _UNSUPPORTED = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
 
-Body = memoryview | ArrivingBody
+Body = memoryview | StreamedBody
 Found = list[Body | None]
 
 
@@ -57,14 +57,14 @@ def reads_plainly(filters: Sequence[str]) -> bool:
 class _Batch:
     """The objects requested from one drive. `indexes` are their positions among all requested objects."""
 
-    node: Node
-    place: Place
+    node: ReplicaLocation
+    place: RingLocation
     policy_index: int
-    wanted: list[Wanted] = field(default_factory=list)
+    wanted: list[CollectItem] = field(default_factory=list)
     indexes: list[int] = field(default_factory=list)
 
     def request(self, trace: Iterable[tuple[str, str]]) -> BackendRequest:
-        body = wire.question(self.wanted)
+        body = wire.encode_request(self.wanted)
         headers = [of_policy(self.policy_index), ("Content-Length", str(len(body))), *trace]
         return BackendRequest(wire.METHOD, f"/{self.place.partition}", headers, body)
 
@@ -75,7 +75,7 @@ class Collector:
     most = wire.OBJECTS_AT_MOST
     most_bytes = wire.OBJECT_BYTES
 
-    def __init__(self, services: Services, infos: Infos) -> None:
+    def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
         self._refused_until: dict[tuple[str, int], float] = {}
@@ -87,14 +87,14 @@ class Collector:
             return found
         holds = sum(each.size for each in objects) <= HELD_BYTES
         trace = [("Host", environ.get("HTTP_HOST", "localhost")), *trace_headers(environ)]
-        batches: dict[Exchange, _Batch] = {}
+        batches: dict[BackendExchange, _Batch] = {}
         try:
             for batch in self._batches(environ, objects, source):
                 batches[self._services.caller.start(batch.node, batch.request(trace))] = batch
             self._gather(batches, found, holds)
         except BaseException:
             for body in found:
-                if isinstance(body, ArrivingBody):
+                if isinstance(body, StreamedBody):
                     body.close()
             raise
         finally:
@@ -123,12 +123,12 @@ class Collector:
             batch.indexes.append(index)
         return list(batches.values())
 
-    def _locate(self, environ: Environ, known: SmallObject) -> tuple[Place, int, Wanted] | None:
+    def _locate(self, environ: Environ, known: SmallObject) -> tuple[RingLocation, int, CollectItem] | None:
         """Returns the location of an object, or None if the caller may not read it."""
         try:
             environ[RAW_TARGET] = quoted(text_of(known.path))
             path = route(environ, self._services.cluster.limits)
-            if isinstance(path, Refusal) or not (path.account and path.container and path.obj):
+            if isinstance(path, RoutingFailure) or not (path.account and path.container and path.obj):
                 return None
             info = self._infos.container(environ, path.account, path.container)
             if denial(Request(environ), info.read_acl, info) is not None:
@@ -140,13 +140,13 @@ class Collector:
         except DomainError:
             return None
         name = f"/{path.account}/{path.container}/{path.obj}"
-        return place, index, Wanted(str(place.partition), name, known.etag, known.size)
+        return place, index, CollectItem(str(place.partition), name, known.etag, known.size)
 
-    def _supports_collect(self, node: Node) -> bool:
+    def _supports_collect(self, node: ReplicaLocation) -> bool:
         until_s = self._refused_until.get(node.address)
         return until_s is None or until_s <= self._services.clock.monotonic()
 
-    def _gather(self, batches: dict[Exchange, _Batch], found: Found, holds: bool) -> None:
+    def _gather(self, batches: dict[BackendExchange, _Batch], found: Found, holds: bool) -> None:
         """Collects the responses that arrive before a GET would try the next replica. With `holds`, buffers the
         bodies."""
         waiting = list(batches)
@@ -166,11 +166,11 @@ class Collector:
                     found[index] = body
 
     @staticmethod
-    def _timeout_s(place: Place) -> float:
+    def _timeout_s(place: RingLocation) -> float:
         settings = place.settings
         return settings.concurrency_timeout if settings.concurrent_gets else settings.node_timeout
 
-    def _bodies_of(self, exchange: Exchange, batch: _Batch, holds: bool) -> Sequence[Body | None]:
+    def _bodies_of(self, exchange: BackendExchange, batch: _Batch, holds: bool) -> Sequence[Body | None]:
         """Returns the bodies of a response. After a failure, returns none and counts the failure against the server."""
         try:
             head = exchange.head
@@ -190,7 +190,9 @@ class Collector:
             self._services.faults.refused(exchange.node, head.status)
         return ()
 
-    def _bodies(self, exchange: Exchange, head: ResponseHead, batch: _Batch, holds: bool) -> Sequence[Body | None]:
+    def _bodies(
+        self, exchange: BackendExchange, head: ResponseHead, batch: _Batch, holds: bool
+    ) -> Sequence[Body | None]:
         """Returns the bodies of a 200 response. Raises PeerError, also for a malformed response."""
         length, wanted = head.length, batch.wanted
         if length is None:
@@ -205,9 +207,9 @@ class Collector:
             exchange.connection.release()
             return wire.split(data, wanted, are_here)
         sizes = [each.size for each, is_here in zip(wanted, are_here, strict=True) if is_here]
-        arriving = iter(Arrivals(exchange, sizes, stall_s, self._services.faults).bodies)
+        arriving = iter(MultiBodyResponse(exchange, sizes, stall_s, self._services.faults).bodies)
         return [next(arriving) if is_here else None for is_here in are_here]
 
 
-def _key(node: Node) -> tuple[object, ...]:
+def _key(node: ReplicaLocation) -> tuple[object, ...]:
     return (*node.address, node.name)

@@ -9,29 +9,29 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from objstore.http.body import BodyInterrupted, CountingSink, Sink
+from objstore.http.body import BodyInterrupted, BodySink, CountingSink
 from objstore.http.client.api import PeerBroken, PeerError
-from objstore.peers.exchange import Exchange
+from objstore.peers.exchange import BackendExchange
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.runtime import green
 
 _CHUNK_BYTES = 65536
 
 
-class Arrivals:
+class MultiBodyResponse:
     """A response whose head has been read.
 
     sizes: The sizes of its bodies, in bytes.
     stall_s: How long the server may send nothing.
     """
 
-    def __init__(self, exchange: Exchange, sizes: list[int], stall_s: float, faults: FaultLog) -> None:
+    def __init__(self, exchange: BackendExchange, sizes: list[int], stall_s: float, faults: FaultLog) -> None:
         self._exchange = exchange
         self._left_bytes = sum(sizes)
         self._stall_s = stall_s
         self._faults = faults
         self._received_s = green.monotonic()
-        self.bodies = [ArrivingBody(self, size) for size in sizes]
+        self.bodies = [StreamedBody(self, size) for size in sizes]
         self._release_at_end()
 
     def transfer(self, sink: CountingSink, size: int) -> None:
@@ -73,16 +73,16 @@ class Arrivals:
             self._exchange.connection.release()
 
 
-class ArrivingBody:
+class StreamedBody:
     """A TransferBody of `size` bytes. Closing it unread also abandons the bodies that follow it."""
 
     __slots__ = ("_stream", "_missing")
 
-    def __init__(self, arrivals: Arrivals, size: int) -> None:
+    def __init__(self, arrivals: MultiBodyResponse, size: int) -> None:
         self._stream = arrivals
         self._missing = size
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         counted = CountingSink(sink)
         self._require()
         try:

@@ -15,11 +15,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from objstore.authz.access_keys import SeveralAccessKeys, UsersAway
+from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable
 from objstore.authz.bucket_access import BLOCK, IGNORE_PUBLIC_ACLS, RESTRICT_PUBLIC_BUCKETS
 from objstore.authz.check import denial, is_owner
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
-from objstore.authz.reasons import NO_LOGIN, NO_RULE, PUBLIC_ACCESS_BLOCK, Ground, explained
+from objstore.authz.reasons import NO_LOGIN, NO_RULE, PUBLIC_ACCESS_BLOCK, AccessReason, explained
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, wsgi_of
@@ -59,7 +59,7 @@ class _Unknown(Exception):
 class AccessReports:
     def __init__(self, infos: InfoService) -> None:
         self._infos = infos
-        self.users = SeveralAccessKeys()
+        self.users = CombinedAccessKeys()
 
     def is_asked(self, request: Request) -> bool:
         return PARAMETER in request.environ.get("QUERY_STRING", "") and PARAMETER in request.query
@@ -84,7 +84,7 @@ class AccessReports:
         try:
             impersonate = self._impersonator(user)
             rights = [_right(request, path, info, impersonate, *each) for each in _RIGHTS]
-        except (_Unknown, UsersAway):
+        except (_Unknown, UserDirectoryUnavailable):
             return page(HTTPStatus.SERVICE_UNAVAILABLE)
         report = {"user": user, "knows_users": knows_users, "rights": rights}
         return Response(HTTPStatus.OK, {"content-type": MEDIA_TYPE}, json.dumps(report).encode())
@@ -133,7 +133,7 @@ def _right(
     obj = request.query[PARAMETER] or _ANY_OBJECT
     target = container_path if right == "list" else f"{container_path}/{obj}"
 
-    def judged(info: ContainerInfo) -> tuple[bool, Ground]:
+    def judged(info: ContainerInfo) -> tuple[bool, AccessReason]:
         environ = child_environ(request.environ, method, wsgi_of(target), source="AR")
         for key in _CALLER_KEYS:
             environ.pop(key, None)
@@ -142,7 +142,7 @@ def _right(
         if refused is not None and refused.status == HTTPStatus.SERVICE_UNAVAILABLE:
             raise _Unknown
         fallback = NO_RULE if refused is not None else NO_LOGIN
-        return refused is None, environ.get(keys.GROUND, fallback)
+        return refused is None, environ.get(keys.ACCESS_REASON, fallback)
 
     is_allowed, reason = judged(info)
     blocks = info.sysmeta.get(BLOCK)

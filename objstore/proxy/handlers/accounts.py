@@ -13,22 +13,22 @@ from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, JSON, Response, page
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.database_timestamps import date_of
+from objstore.proxy.consistency.database_timestamps import choose_timestamp
 from objstore.proxy.headers import hide_owner_headers, kept_headers, trace_headers
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.listings import BadQuery, listing
-from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.responses import failure, write_response
 from objstore.proxy.routing import METHODS
 from objstore.proxy.services import Services, uses_replication
-from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.update_targets import same_for_all
 from objstore.wire import account_info
 
 _SYSMETA = "x-account-sysmeta-"
 
 
-class Accounts:
-    def __init__(self, services: Services, infos: Infos) -> None:
+class AccountHandlers:
+    def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
         self._autocreates = services.settings.account_autocreate
@@ -91,7 +91,7 @@ class Accounts:
         headers += [
             (title(name), value) for name, value in kept_headers(environ, "account") if name.startswith(_SYSMETA)
         ]
-        headers += [*self._services.holder_headers, ("Content-Length", "0")]
+        headers += [*self._services.lessee_headers, ("Content-Length", "0")]
         request = BackendRequest("PUT", place.path, headers)
         with self._infos.changing(account):
             write = self._services.write(place, same_for_all(request))
@@ -106,23 +106,23 @@ class Accounts:
         place = self._services.account_place(account)
         headers = [
             *((title(name), value) for name, value in kept),
-            *self._services.holder_headers,
+            *self._services.lessee_headers,
             *trace_headers(request.environ),
             ("Content-Length", "0"),
         ]
 
-        def write(timestamp: Timestamp) -> Write:
+        def write(timestamp: Timestamp) -> ReplicatedWrite:
             common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal)]
             backend = BackendRequest(request.method, place.path, [*common, *headers])
             return self._services.write(place, same_for_all(backend), use_replication=uses_replication(request.environ))
 
-        chosen = date_of(self._services, request, place)
+        chosen = choose_timestamp(self._services, request, place)
         if chosen is None:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         with self._infos.changing(account):
             written = chosen.written(request, self._services.clock, write)
         self._infos.await_leases(written)
-        response = write_answer(written, (account_info.STATUS,))
+        response = write_response(written, (account_info.STATUS,))
         if response.status == HTTPStatus.NOT_FOUND:
             # As in Swift's recorded response (acct-put-reseller), this is the only error without a body.
             response.body = b""

@@ -19,12 +19,12 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, plain
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
-from objstore.proxy.consistency.database_timestamps import Date
-from objstore.proxy.handlers.accounts import Accounts
+from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
+from objstore.proxy.handlers.accounts import AccountHandlers
 from objstore.proxy.headers import hide_owner_headers, kept_headers
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.listings import listing
-from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.responses import failure, write_response
 from objstore.proxy.services import Services
 from objstore.proxy.shards.deletion import deletion_refusal
 from objstore.proxy.shards.listing import with_sharded_rows
@@ -38,12 +38,12 @@ _ACLS = (("x-container-read", False), ("x-container-write", True))
 _LIST_KEYS = frozenset(environ_key(form) for name, _ in _ACLS for form in (name, f"x-remove-{name[2:]}"))
 
 
-class Containers:
+class ContainerHandlers:
     def __init__(
         self,
         services: Services,
-        infos: Infos,
-        accounts: Accounts,
+        infos: InfoCache,
+        accounts: AccountHandlers,
         writes: ContainerWrites,
         deletions: ContainerDeletions,
     ) -> None:
@@ -125,7 +125,7 @@ class Containers:
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         elif write.status == HTTPStatus.NOT_FOUND and self._recreate_account(request, account):
             write = self._writes.send(request, "PUT", account, container, headers, date)
-        return write_answer(write)
+        return write_response(write)
 
     def _recreate_account(self, request: Request, account: str) -> bool:
         """Creates the account again after a ring change, when most of its primaries have not received it yet.
@@ -164,7 +164,7 @@ class Containers:
         headers = [*headers, container_change.OF_METADATA]
         write = self._writes.send(request, "POST", account, container, headers, date)
         is_open = write.status == HTTPStatus.NOT_FOUND and (write.stored or write.replicas.unanswered)
-        return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_open else write_answer(write)
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE) if is_open else write_response(write)
 
     def delete(self, request: Request, path: ClientPath) -> Response:
         account, container = _names(path)
@@ -180,8 +180,8 @@ class Containers:
 
     def _write(self, request: Request, account: str, container: str, headers: Headers) -> Response:
         """Writes a change when consistency is not strong, or when the client supplies the timestamp."""
-        date = Date(timestamp_of(request, self._services.clock))
-        return write_answer(self._writes.send(request, request.method, account, container, headers, date))
+        date = DatabaseTimestamp(timestamp_of(request, self._services.clock))
+        return write_response(self._writes.send(request, request.method, account, container, headers, date))
 
     def _headers_refusal(self, request: Request) -> Response | None:
         """Normalizes the ACL headers. Returns an error response for an invalid ACL or a non-ASCII metadata name."""

@@ -31,7 +31,7 @@ _MAX_AGE_DIGITS = 10
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterRules:
+class ClusterCorsRules:
     """The rules from the proxy's settings. If is_strict, unlisted origins get no Access-Control headers at all."""
 
     origins: tuple[str, ...] = ()
@@ -40,7 +40,7 @@ class ClusterRules:
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class ContainerCorsRules:
     """The rules of one container, or of an account, which has none of its own."""
 
     origins: frozenset[str]
@@ -49,7 +49,7 @@ class Rules:
     is_strict: bool
 
     @classmethod
-    def of(cls, cluster: ClusterRules, metadata: Mapping[str, str]) -> Rules:
+    def of(cls, cluster: ClusterCorsRules, metadata: Mapping[str, str]) -> ContainerCorsRules:
         """Combines the cluster's rules with a container's metadata, whose names are in lower case and have no
         prefix."""
         own = metadata.get("access-control-allow-origin", "").replace(",", " ").split()

@@ -16,7 +16,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
 from objstore.proxy.write.update_targets import same_for_all
@@ -26,7 +26,7 @@ _MARK = title(f"x-container-sysmeta-{OBJECT_ACLS}")
 
 
 def mark_container(
-    services: Services, infos: Infos, environ: Environ, path: ClientPath, info: ContainerInfo
+    services: Services, infos: InfoCache, environ: Environ, path: ClientPath, info: ContainerInfo
 ) -> Response | None:
     """Sets the flag, if necessary, before an authorized object write. Returns an error response if that fails.
 
@@ -45,7 +45,7 @@ def mark_container(
         ("Host", "localhost"),
         ("X-Timestamp", services.clock.now().internal),
         (_MARK, "true"),
-        *services.holder_headers,
+        *services.lessee_headers,
         *trace_headers(environ),
         ("Content-Length", "0"),
     ]

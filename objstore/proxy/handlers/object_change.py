@@ -17,28 +17,28 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.conditional_write import Comparison, Turn, is_conditional
-from objstore.proxy.consistency.promises import Outcome, Promises
-from objstore.proxy.consistency.row_quorum import is_brought, is_in_doubt
-from objstore.proxy.consistency.write_abort import is_withdrawn
+from objstore.proxy.consistency.conditional_write import ConditionalWrite, WriteAttempt, is_conditional
+from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.row_quorum import is_in_doubt, resend_row
+from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.responses import failure
-from objstore.proxy.services import Place, Services
+from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.shards.routing import ShardRouter, shard_of
-from objstore.proxy.write.replicated_write import Write
-from objstore.proxy.write.timestamps import ATTEMPTS, dated, done_by, is_done_by_quorum, later
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.timestamps import ATTEMPTS, done_by, is_done_by_quorum, retry_timestamp, write_with_retries
 from objstore.proxy.write.update_targets import (
     Headers,
     RequestPlan,
     Servers,
-    deal,
-    deal_backwards,
+    assign_targets,
+    assign_targets_backwards,
     serving,
     target_headers,
 )
-from objstore.ring.model import Node, Ring
-from objstore.wire.consistency.promise import Order
-from objstore.wire.consistency.times import Times
+from objstore.ring.model import ReplicaLocation, Ring
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard
@@ -53,7 +53,7 @@ _SET_HERE = frozenset({
 })  # fmt: skip
 
 
-class Change(NamedTuple):
+class ObjectChange(NamedTuple):
     """An authorized and timestamped request to change an object.
 
     names: The account, container and object.
@@ -62,7 +62,7 @@ class Change(NamedTuple):
 
     request: Request
     names: tuple[str, str, str]
-    place: Place
+    place: RingLocation
     policy_index: int
     container: ContainerInfo
     stamp: Timestamp
@@ -75,7 +75,7 @@ class Change(NamedTuple):
         return self.place.settings.is_strong and not _has_own_timestamp(self.request)
 
 
-class Changes:
+class ObjectChanges:
     """Executes object changes. There is one instance per worker."""
 
     def __init__(self, services: Services) -> None:
@@ -83,23 +83,28 @@ class Changes:
         self._shards = ShardRouter(services)
 
     def carry_out(
-        self, change: Change, comparison: Comparison | None, write: Callable[[Turn], Write]
-    ) -> tuple[Timestamp, Write] | Response:
+        self,
+        change: ObjectChange,
+        comparison: ConditionalWrite | None,
+        write: Callable[[WriteAttempt], ReplicatedWrite],
+    ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() in the required order. Returns the timestamp and the result, or an error response."""
         request = change.request
         if comparison is not None:
             return comparison.carry_out(change.stamp if _has_own_timestamp(request) else None, write)
         if change.is_strictly_ordered:
             return self._write_in_order(change, write)
-        return dated(request, self._services.clock, change.stamp, lambda stamp: write(Turn(stamp)))
+        return write_with_retries(request, self._services.clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
 
-    def _write_in_order(self, change: Change, write: Callable[[Turn], Write]) -> tuple[Timestamp, Write] | Response:
+    def _write_in_order(
+        self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]
+    ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Retries like write_with_retries(), but ensures that no reader sees this write, then another, then this
         again."""
         request, stamp = change.request, change.stamp
         for _ in range(ATTEMPTS - 1):
-            written = write(Turn(stamp, Order.LAST))
-            retry_at = later(request, stamp, written.votes, self._services.clock.now())
+            written = write(WriteAttempt(stamp, WriteOrder.LAST))
+            retry_at = retry_timestamp(request, stamp, written.votes, self._services.clock.now())
             if retry_at is None:
                 return stamp, written
             if is_done_by_quorum(written, request.method):
@@ -109,44 +114,48 @@ class Changes:
             if not self.is_withdrawn(change, stamp, written):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             stamp = retry_at
-        return stamp, write(Turn(stamp, Order.LAST))
+        return stamp, write(WriteAttempt(stamp, WriteOrder.LAST))
 
-    def is_withdrawn(self, change: Change, stamp: Timestamp, written: Write) -> bool:
+    def is_withdrawn(self, change: ObjectChange, stamp: Timestamp, written: ReplicatedWrite) -> bool:
         """Aborts the write. Returns whether no reader has seen it or will (proxy/consistency/write_abort.py)."""
         method, unanswered = change.request.method, written.replicas.unanswered
         done = [reply for reply in written.replies if is_done(method, reply.status)]
         if not (done or unanswered):
             return True
         holders = {reply.device for reply in done_by(written, method)}
-        holders |= {reply.device for reply in written.shared_votes if is_done(method, reply.status)}
+        holders |= {reply.device for reply in written.shared_slot_replies if is_done(method, reply.status)}
         holders |= {node.id for node in unanswered if node.index is not None}
         handoffs = {reply.device for reply in done if not reply.is_primary}
         handoffs |= {node.id for node in unanswered if node.index is None}
         headers, replicated = self.headers(change), change.is_replicated
-        return is_withdrawn(self._services, change.place, headers, stamp, holders, handoffs, use_replication=replicated)
+        return abort_write(self._services, change.place, headers, stamp, holders, handoffs, use_replication=replicated)
 
     def if_unchanged(
-        self, change: Change, seen: Timestamp, stamp: Timestamp, write: Callable[[Turn], Write]
-    ) -> Write | None:
+        self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: Callable[[WriteAttempt], ReplicatedWrite]
+    ) -> ReplicatedWrite | None:
         """Calls write() with the timestamp `stamp` if a majority has nothing later than `seen`.
 
         This changes nothing that a reader sees. It supersedes any write between the two timestamps that only a minority
         has. Returns None if the write was not applied.
         """
-        promises = Promises(self._services, change.place, self.headers(change), use_replication=change.is_replicated)
-        if promises.ask(stamp, Times(seen, seen, True)) is not Outcome.GIVEN:
+        promises = PromiseRound(
+            self._services, change.place, self.headers(change), use_replication=change.is_replicated
+        )
+        if promises.ask(stamp, ReplicaTimes(seen, seen, True)) is not PromiseOutcome.GIVEN:
             return None
-        written = write(Turn(stamp, Order.PROMISED))
+        written = write(WriteAttempt(stamp, WriteOrder.PROMISED))
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
-    def comparison(self, change: Change) -> Comparison | None:
+    def comparison(self, change: ObjectChange) -> ConditionalWrite | None:
         """Returns the conditional write for the change, or None if it has no condition."""
         if not is_conditional(change.request):
             return None
         headers = self.headers(change)
-        return Comparison(self._services, change.place, change.request, headers, use_replication=change.is_replicated)
+        return ConditionalWrite(
+            self._services, change.place, change.request, headers, use_replication=change.is_replicated
+        )
 
-    def is_listed(self, change: Change, stamp: Timestamp, write: Write, etag: str = "") -> bool:
+    def is_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str = "") -> bool:
         """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).
 
         etag: The ETag of the body, if there is one.
@@ -159,14 +168,14 @@ class Changes:
         rows, routing = self._row_place(change, shard)
         if not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
             return True
-        headers = [*self.headers(change, Turn(stamp)), *routing, (_CLEANS, "f")]
+        headers = [*self.headers(change, WriteAttempt(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
-        return is_brought(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
+        return resend_row(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 
-    def headers(self, change: Change, turn: Turn | None = None) -> Headers:
+    def headers(self, change: ObjectChange, turn: WriteAttempt | None = None) -> Headers:
         """Returns the headers of the write. `turn` is the attempt, if its timestamp differs from that of the change."""
         environ = change.request.environ
-        turn = turn or Turn(change.stamp)
+        turn = turn or WriteAttempt(change.stamp)
         found = [
             ("X-Timestamp", turn.stamp.internal),
             of_policy(change.policy_index),
@@ -178,7 +187,7 @@ class Changes:
             found.append(("X-Delete-At", str(change.expires)))
         return found
 
-    def plan(self, change: Change, common: Headers, body: bytes = b"", method: str = "") -> RequestPlan:
+    def plan(self, change: ObjectChange, common: Headers, body: bytes = b"", method: str = "") -> RequestPlan:
         """Returns a plan of one request per replica, each with its update targets. `method` overrides the client's."""
         place, replicated = change.place, change.is_replicated
         account, container, obj = change.names
@@ -207,7 +216,7 @@ class Changes:
 
         return requests
 
-    def _row_place(self, change: Change, shard: str | None) -> tuple[Place, Headers]:
+    def _row_place(self, change: ObjectChange, shard: str | None) -> tuple[RingLocation, Headers]:
         """Returns the database that gets the row and the headers that name it. `shard` is None for the root."""
         state = (title(SHARDING_STATE), change.container.sharding_state)
         if shard is None:
@@ -216,17 +225,19 @@ class Changes:
 
     def _add_queue(self, found: list[Headers], queue: str, servers: Servers, replicated: bool) -> None:
         place = self._services.container_place(self._services.expiry_queue.account, queue)
-        for headers, nodes in zip(found, deal_backwards(place.primaries, servers), strict=True):
+        for headers, nodes in zip(found, assign_targets_backwards(place.primaries, servers), strict=True):
             headers.append((title(QUEUE_CONTAINER), queue))
             headers += target_headers(QUEUE, place.partition, nodes, use_replication=replicated)
 
 
 @lru_cache(maxsize=1024)
-def _row_headers(ring: Ring, partition: int, servers: tuple[Node | None, ...], replicated: bool) -> list[Headers]:
+def _row_headers(
+    ring: Ring, partition: int, servers: tuple[ReplicaLocation | None, ...], replicated: bool
+) -> list[Headers]:
     """Returns the container update targets of each server. They are the same for many objects of a container."""
     return [
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
-        for nodes in deal(ring.members(partition), servers)
+        for nodes in assign_targets(ring.members(partition), servers)
     ]
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 
-from objstore.core.errors import WrongBody
+from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import title
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
@@ -18,14 +18,20 @@ from objstore.http.wsgi.environ import BEFORE_COMMIT, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.proxy.consistency.conditional_write import TOO_LATE, Comparison, Turn, is_conditional, may_be_stored
+from objstore.proxy.consistency.conditional_write import (
+    TOO_LATE,
+    ConditionalWrite,
+    WriteAttempt,
+    is_conditional,
+    may_be_stored,
+)
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
-from objstore.proxy.handlers.object_change import NO_BODY, Change, Changes
+from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
-from objstore.proxy.write.replicated_write import Write
-from objstore.proxy.write.timestamps import ATTEMPTS, later
-from objstore.proxy.write.upload import Upload, new_boundary
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.timestamps import ATTEMPTS, retry_timestamp
+from objstore.proxy.write.upload import StreamedUpload, new_boundary
 from objstore.wire.container_update import ROW_ETAG
 from objstore.wire.object_put import Framing
 from objstore.wire.object_read import CHANGED
@@ -38,18 +44,18 @@ _ROW_ETAG = title(ROW_ETAG)
 class ObjectPuts:
     """Executes object PUTs. There is one instance per worker."""
 
-    def __init__(self, services: Services, deletions: ContainerDeletions, changes: Changes) -> None:
+    def __init__(self, services: Services, deletions: ContainerDeletions, changes: ObjectChanges) -> None:
         self._services = services
         self._deletions = deletions
         self._changes = changes
 
-    def put(self, change: Change, length: int | None) -> Response:
+    def put(self, change: ObjectChange, length: int | None) -> Response:
         """Stores the object. `length` is the size of the body, or None if it is unknown."""
         if length is not None and length <= SMALL_PUT_BYTES:
             return self._put_small(change, length)
         return self._put_large(change, length)
 
-    def _put_small(self, change: Change, length: int) -> Response:
+    def _put_small(self, change: ObjectChange, length: int) -> Response:
         request = change.request
         conditional = self._changes.comparison(change)
         if conditional is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
@@ -62,7 +68,7 @@ class ObjectPuts:
         etag = hashlib.md5(body, usedforsecurity=False).hexdigest()
         try:
             footers = _footers(request, etag)
-        except WrongBody:
+        except EtagMismatch:
             return _mismatch(change.stamp)
         refused = _before_commit(request)
         if refused is not None:
@@ -74,7 +80,7 @@ class ObjectPuts:
 
         timestamps: list[Timestamp] = []
 
-        def store(attempt: Turn) -> Write:
+        def store(attempt: WriteAttempt) -> ReplicatedWrite:
             timestamps.append(attempt.stamp)
             headers = self._changes.headers(change, attempt)
             if footers:
@@ -95,7 +101,7 @@ class ObjectPuts:
             self._check_container(change, max(timestamps))
         return written
 
-    def _put_large(self, change: Change, length: int | None) -> Response:
+    def _put_large(self, change: ObjectChange, length: int | None) -> Response:
         conditional = self._changes.comparison(change)
         refused = conditional.look() if conditional is not None else None
         if refused is not None:
@@ -108,13 +114,15 @@ class ObjectPuts:
         finally:
             upload.abandon()
 
-    def _relayed(self, change: Change, length: int | None, upload: Upload, conditional: Comparison | None) -> Response:
+    def _relayed(
+        self, change: ObjectChange, length: int | None, upload: StreamedUpload, conditional: ConditionalWrite | None
+    ) -> Response:
         if not upload.relay(change.request.body, self._services.cluster.limits.max_file_size, length):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         etag = upload.digest.etag
         try:
             footers = _footers(change.request, etag)
-        except WrongBody:
+        except EtagMismatch:
             return _mismatch(change.stamp)
         refused = _before_commit(change.request)
         if conditional is None and change.is_strictly_ordered:
@@ -122,7 +130,7 @@ class ObjectPuts:
             ended = self._services.clock.now()
             if ended > change.stamp and upload.date(ended):
                 change = change._replace(stamp=ended)
-        attempt = refused or (Turn(change.stamp) if conditional is None else conditional.admit(change.stamp))
+        attempt = refused or (WriteAttempt(change.stamp) if conditional is None else conditional.admit(change.stamp))
         if isinstance(attempt, Response):
             return attempt
         status = upload.finish({**footers, **dict(attempt.headers)}, is_promised=attempt.is_promised)
@@ -132,7 +140,7 @@ class ObjectPuts:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
         return self._stored(change, change.stamp, upload.write, etag)
 
-    def _opened(self, change: Change, length: int | None) -> tuple[Change, Upload]:
+    def _opened(self, change: ObjectChange, length: int | None) -> tuple[ObjectChange, StreamedUpload]:
         """Opens an upload, retrying with a later timestamp if a replica has a newer write. The upload can fail to
         open."""
         services, place = self._services, change.place
@@ -147,14 +155,14 @@ class ObjectPuts:
                 use_replication=change.is_replicated,
             )
             replies = [*upload.write.replies, *upload.write.ready_heads]
-            stamp = later(change.request, change.stamp, replies, services.clock.now())
+            stamp = retry_timestamp(change.request, change.stamp, replies, services.clock.now())
             if stamp is None or attempt == ATTEMPTS:
                 break
             upload.abandon()
             change = change._replace(stamp=stamp)
         return change, upload
 
-    def _stored(self, change: Change, stamp: Timestamp, write: Write, etag: str) -> Response:
+    def _stored(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str) -> Response:
         """Returns the response to a PUT whose body has been sent with this timestamp."""
         status = write.status
         if status == HTTPStatus.CREATED:
@@ -166,7 +174,7 @@ class ObjectPuts:
             self._check_container(change, stamp)
         return _put_response(status, etag, stamp)
 
-    def _check_container(self, change: Change, stamp: Timestamp) -> int | None:
+    def _check_container(self, change: ObjectChange, stamp: Timestamp) -> int | None:
         """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
 
         Later writes are not affected. A failed PUT is rolled back too, because the row of a single copy would revive
@@ -184,11 +192,11 @@ class ObjectPuts:
 def _footers(request: Request, etag: str) -> Mapping[str, str]:
     """Returns the footers that a filter stores with the body.
 
-    Raises WrongBody if the client's Etag header, quoted or not, is not the MD5 of the body.
+    Raises EtagMismatch if the client's Etag header, quoted or not, is not the MD5 of the body.
     """
     given = (request.header("etag") or "").strip().strip('"')
     if given and given != etag:
-        raise WrongBody(given, etag)
+        raise EtagMismatch(given, etag)
     source = request.environ.get(UPLOAD_FOOTERS)
     if source is None:
         return _NO_FOOTERS
@@ -221,7 +229,7 @@ def _put_response(status: int, etag: str, stamp: Timestamp) -> Response:
     return failure(status)
 
 
-def _refusal(write: Write, stamp: Timestamp) -> Response:
+def _refusal(write: ReplicatedWrite, stamp: Timestamp) -> Response:
     """Returns the response when no body was sent. One replica's failed precondition or newer object decides for all."""
     statuses = {reply.status for reply in write.replies}
     if HTTPStatus.PRECONDITION_FAILED in statuses:

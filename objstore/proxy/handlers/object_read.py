@@ -9,20 +9,20 @@ from objstore.core.http.headers import is_true, title
 from objstore.core.names import ClientPath
 from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import SETTLES
+from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
-from objstore.peers.exchange import SMALL_BODY_BYTES, BackendRequest, Exchange, wait_for_some
-from objstore.proxy.consistency.in_doubt_writes import Settlement
-from objstore.proxy.headers import answered, object_headers, trace_headers
-from objstore.proxy.info_cache import Infos
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, wait_for_some
+from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
+from objstore.proxy.headers import client_headers, object_headers, trace_headers
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.read.first_response import Read
+from objstore.proxy.read.first_response import FirstResponseRead
 from objstore.proxy.read.object_body import Extent, ObjectBody
-from objstore.proxy.read.object_quorum import AgreedRead, FoundRead
+from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead
 from objstore.proxy.responses import failure
-from objstore.proxy.services import Place, Services, uses_replication
-from objstore.ring.model import Node
+from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 from objstore.wire.request import of_policy
@@ -43,7 +43,7 @@ _BROKEN_READS_AT_MOST = 4
 
 
 class ObjectReads:
-    def __init__(self, services: Services, infos: Infos) -> None:
+    def __init__(self, services: Services, infos: InfoCache) -> None:
         self._services = services
         self._infos = infos
 
@@ -70,11 +70,14 @@ class ObjectReads:
         backend = BackendRequest(request.method, place.path, headers)
         return self._respond(request, place, backend, f"/{account}/{container}/{obj}")
 
-    def _respond(self, request: Request, place: Place, backend: BackendRequest, name: str) -> Response:
+    def _respond(self, request: Request, place: RingLocation, backend: BackendRequest, name: str) -> Response:
         is_newest = is_true(request.environ.get("HTTP_X_NEWEST"))
         replicated = uses_replication(request.environ)
-        resolves = SETTLES in request.environ
-        if resolves and Settlement(self._services, place, backend.headers, use_replication=replicated).run() is None:
+        resolves = RESOLVES_IN_DOUBT in request.environ
+        if (
+            resolves
+            and InDoubtResolver(self._services, place, backend.headers, use_replication=replicated).run() is None
+        ):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         for _ in range(_BROKEN_READS_AT_MOST):
             read = self._services.read_object(
@@ -85,7 +88,7 @@ class ObjectReads:
                 return _absent(request, read)
             head = winner.head
             assert head is not None
-            headers = answered(head.headers)
+            headers = client_headers(head.headers)
             _adapt_for_client(headers, head.status)
             length = head.length
             if length is not None and length <= SMALL_BODY_BYTES:
@@ -112,7 +115,7 @@ class ObjectReads:
 _WITH_LENGTH_OF_BODY = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED})
 
 
-def _absent(request: Request, read: Read | AgreedRead | FoundRead) -> Response:
+def _absent(request: Request, read: FirstResponseRead | ObjectQuorumRead | LocalQuorumRead) -> Response:
     """Returns the response when no replica has the object. If-Match then fails (RFC 9110, section 13.1.1)."""
     status = read.status
     if status == HTTPStatus.NOT_FOUND and request.header("if-match") is not None:
@@ -138,7 +141,12 @@ class _Resumer:
     """Finds another replica with exactly the same data for the rest of a body."""
 
     def __init__(
-        self, services: Services, place: Place, request: BackendRequest, headers: dict[str, str], replicated: bool
+        self,
+        services: Services,
+        place: RingLocation,
+        request: BackendRequest,
+        headers: dict[str, str],
+        replicated: bool,
     ) -> None:
         self._services = services
         self._place = place
@@ -148,7 +156,7 @@ class _Resumer:
         self._replicated = replicated
         self._broken: set[int] = set()
 
-    def resume(self, broken: Exchange, first: int, last: int) -> Exchange | None:
+    def resume(self, broken: BackendExchange, first: int, last: int) -> BackendExchange | None:
         assert broken.failure is not None
         self._services.faults.failed(broken.node, broken.failure)
         if not self._may_resume(broken.node):
@@ -176,13 +184,13 @@ class _Resumer:
             exchange.discard()
         return None
 
-    def _others(self) -> Iterator[Node]:
+    def _others(self) -> Iterator[ReplicaLocation]:
         """Yields the replicas in read order, with those that have failed last, because a server may have restarted."""
         nodes = list(self._place.order.reading(self._place.ring, self._place.partition).nodes)
         yield from (node for node in nodes if node.id not in self._broken)
         yield from (node for node in nodes if node.id in self._broken)
 
-    def _may_resume(self, node: Node) -> bool:
+    def _may_resume(self, node: ReplicaLocation) -> bool:
         """Returns False if the failed server is up and no longer has this copy, so that its bytes cannot be trusted."""
         headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
         request = BackendRequest("HEAD", self._request.path, headers)

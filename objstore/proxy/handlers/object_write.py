@@ -16,17 +16,17 @@ from objstore.http.wsgi.environ import CONTENT_TYPE_PARAMETERS, META_VALUE_LENGT
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.conditional_write import Turn
+from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.expiry import delete_at
 from objstore.proxy.handlers.object_acls import mark_container
-from objstore.proxy.handlers.object_change import NO_BODY, Change, Changes
+from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.responses import failure, write_answer
+from objstore.proxy.responses import failure, write_response
 from objstore.proxy.services import Services, uses_replication
-from objstore.proxy.write.replicated_write import Write
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import timestamp_of
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime.media_types import guess_media_type
@@ -47,11 +47,11 @@ _SHOWN_AFTER_POST = tuple(
 
 
 class ObjectWrites:
-    def __init__(self, services: Services, infos: Infos, deletions: ContainerDeletions) -> None:
+    def __init__(self, services: Services, infos: InfoCache, deletions: ContainerDeletions) -> None:
         self._services = services
         self._infos = infos
         self._deletions = deletions
-        self._changes = Changes(services)
+        self._changes = ObjectChanges(services)
         self._puts = ObjectPuts(services, deletions, self._changes)
 
     def put(self, request: Request, path: ClientPath) -> Response:
@@ -84,7 +84,7 @@ class ObjectWrites:
         if self._services.settings.allow_open_expired and is_true(request.header("x-open-expired")):
             opened = [(title(OPEN_EXPIRED), "true")]
 
-        def describe(attempt: Turn) -> Write:
+        def describe(attempt: WriteAttempt) -> ReplicatedWrite:
             plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
             return self._services.write_object(
                 change.place,
@@ -111,9 +111,9 @@ class ObjectWrites:
                 timestamp, write = written
         if is_success(write.status) and not self._changes.is_listed(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return write_answer(write, _SHOWN_AFTER_POST)
+        return write_response(write, _SHOWN_AFTER_POST)
 
-    def _not_found(self, change: Change, stamp: Timestamp, write: Write) -> Response:
+    def _not_found(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> Response:
         """Returns the response to a POST that got 404 although some replicas applied it.
 
         If those replicas missed the DELETE, the POST would reappear on a later body whose timestamp comes from a slow
@@ -132,7 +132,7 @@ class ObjectWrites:
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return failure(HTTPStatus.NOT_FOUND)
 
-    def _is_gone(self, change: Change, opened: Headers) -> bool:
+    def _is_gone(self, change: ObjectChange, opened: Headers) -> bool:
         """Returns whether a read of the newest copy finds the object deleted or expired."""
         place = change.place
         read = self._services.read_object(
@@ -157,9 +157,9 @@ class ObjectWrites:
         timestamp, write = written
         if not self._changes.is_listed(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return write_answer(write)
+        return write_response(write)
 
-    def _remove(self, change: Change, attempt: Turn) -> Write:
+    def _remove(self, change: ObjectChange, attempt: WriteAttempt) -> ReplicatedWrite:
         plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY], method="DELETE")
         return self._services.delete(change.place, plan, order=attempt.order, use_replication=change.is_replicated)
 
@@ -182,7 +182,7 @@ class ObjectWrites:
 
     def _change(
         self, request: Request, path: ClientPath, index: int, container: ContainerInfo, *, may_expire: bool
-    ) -> Change:
+    ) -> ObjectChange:
         """Builds the change. Raises BadRequest for an invalid expiry time."""
         timestamp = timestamp_of(request, self._services.clock)
         expires = None
@@ -192,7 +192,7 @@ class ObjectWrites:
                 expires = None
         place = self._services.object_place(index, *_names(path))
         replicated = uses_replication(request.environ)
-        return Change(request, _names(path), place, index, container, timestamp, expires, replicated)
+        return ObjectChange(request, _names(path), place, index, container, timestamp, expires, replicated)
 
     def _set_content_type(self, request: Request, path: ClientPath) -> Response | None:
         """Guesses a missing content type from the name, rejects reserved parameters, and appends those of the

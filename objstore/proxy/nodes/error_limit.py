@@ -11,7 +11,7 @@ delays one request by half a second, instead of delaying ten.
 from __future__ import annotations
 
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 
 _Key = tuple[str, int, str]
@@ -25,7 +25,7 @@ class ErrorLimiter:
         self._unresponsive = unresponsive
         self._errors: dict[_Key, tuple[int, float]] = {}
 
-    def record(self, node: Node) -> bool:
+    def record(self, node: ReplicaLocation) -> bool:
         """Counts an error. Returns True if the drive has just become error-limited."""
         count, last = self._errors.get(_key(node), (0, 0.0))
         now = self._clock.monotonic()
@@ -34,21 +34,21 @@ class ErrorLimiter:
         self._errors[_key(node)] = (count + 1, now)
         return count == self._limit
 
-    def suppress(self, node: Node) -> bool:
+    def suppress(self, node: ReplicaLocation) -> bool:
         """Error-limits a drive that is full or unmounted. Returns True if it was not skipped before."""
         was_limited = self.is_limited(node)
         self._errors[_key(node)] = (self._limit + 1, self._clock.monotonic())
         return not was_limited
 
-    def note_timeout(self, node: Node) -> bool:
+    def note_timeout(self, node: ReplicaLocation) -> bool:
         """Skips a server that has timed out until it responds. Returns True for its first timeout."""
         return self._unresponsive.note_timeout(node.address, node.device.machine)
 
-    def has_timed_out(self, node: Node) -> bool:
+    def has_timed_out(self, node: ReplicaLocation) -> bool:
         """Returns whether the server has timed out and has not responded since."""
         return self._unresponsive.has_timed_out(node.address)
 
-    def is_limited(self, node: Node) -> bool:
+    def is_limited(self, node: ReplicaLocation) -> bool:
         """Returns whether requests currently skip the replica."""
         if not self._unresponsive.is_empty and self._unresponsive.is_unresponsive(node.address, node.device.machine):
             return True
@@ -64,6 +64,6 @@ class ErrorLimiter:
         return count > self._limit
 
 
-def _key(node: Node) -> _Key:
+def _key(node: ReplicaLocation) -> _Key:
     device = node.device
     return device.ip, device.port, device.device

@@ -7,8 +7,8 @@ import logging
 from objstore.http.client.api import ConnectTimedOut, PeerError, PeerTimedOut
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS, HTTPStatus
 from objstore.proxy.nodes.error_limit import ErrorLimiter
-from objstore.ring.model import Node
-from objstore.runtime.net.listen import shown
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.net.listen import format_address
 
 
 class FaultLog:
@@ -16,7 +16,7 @@ class FaultLog:
         self._errors = errors
         self._logger = logger
 
-    def failed(self, node: Node, error: PeerError) -> None:
+    def failed(self, node: ReplicaLocation, error: PeerError) -> None:
         """Records a failed connection or a timeout."""
         self._logger.warning("backend request failed: device=%s reason=%r", _where(node), str(error))
         if self._errors.record(node):
@@ -24,16 +24,16 @@ class FaultLog:
         if isinstance(error, (PeerTimedOut, ConnectTimedOut)):
             self.silent(node)
 
-    def silent(self, node: Node) -> None:
+    def silent(self, node: ReplicaLocation) -> None:
         """Records that a server was slow enough to trigger a hedged request. This is not an error yet."""
         if self._errors.note_timeout(node):
             self._logger.warning("server is unresponsive and is skipped until it responds: device=%s", _where(node))
 
-    def is_silent(self, node: Node) -> bool:
+    def is_silent(self, node: ReplicaLocation) -> bool:
         """Returns whether the server was reported to silent() and has not responded to the probe since."""
         return self._errors.has_timed_out(node)
 
-    def refused(self, node: Node, status: int) -> None:
+    def refused(self, node: ReplicaLocation, status: int) -> None:
         """Records a 5xx response.
 
         507 means that the drive is missing or full, so it is error-limited at once. 529 means that the server is
@@ -50,5 +50,5 @@ class FaultLog:
             self._logger.error("drive is error-limited: device=%s status=%d", _where(node), status)
 
 
-def _where(node: Node) -> str:
-    return f"{shown(node.address)}/{node.name}"
+def _where(node: ReplicaLocation) -> str:
+    return f"{format_address(node.address)}/{node.name}"

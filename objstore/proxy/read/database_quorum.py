@@ -14,14 +14,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import Exchange
+from objstore.peers.exchange import BackendExchange
 from objstore.proxy.read.primary_calls import PrimaryCalls
-from objstore.wire.consistency.times import DIGEST, NO_DATABASE, Digest
+from objstore.wire.consistency.times import DIGEST, NO_DATABASE, DatabaseDigest
 
 
-class LevelRead:
+class DatabaseQuorumRead:
     """One quorum read of a database.
 
     Call run() once. The result is then `winner`, or else `status` and `heads`, as in FirstResponseRead. `is_unknown` is
@@ -32,11 +32,11 @@ class LevelRead:
         """With with_rows, the listed rows must match too; otherwise only the existence and metadata must."""
         self._calls = calls
         self._with_rows = with_rows
-        self._digests: dict[int, Digest] = {}
-        self.voters = Voters(calls.seats)
+        self._digests: dict[int, DatabaseDigest] = {}
+        self.voters = InSyncReplicas(calls.seats)
         self._needed = calls.seats.majority
-        self._first: Exchange | None = None
-        self.winner: Exchange | None = None
+        self._first: BackendExchange | None = None
+        self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
         self.is_unknown = False
@@ -56,7 +56,7 @@ class LevelRead:
                 calls.let_go(self._first)
             calls.close()
 
-    def _counted(self) -> Mapping[int, Digest]:
+    def _counted(self) -> Mapping[int, DatabaseDigest]:
         """Returns the digests of the in-sync replicas, or of all if those are no majority and all have responded."""
         voters = self.voters.indexes
         if not self._is_majority(voters) and len(self._digests) == len(self._calls.nodes):
@@ -83,7 +83,7 @@ class LevelRead:
                 if self._first is not None or not self._resend_request():
                     return
 
-    def _record(self, exchange: Exchange) -> None:
+    def _record(self, exchange: BackendExchange) -> None:
         calls, primary = self._calls, exchange.node.index or 0
         if calls.is_unknown(exchange):
             self.is_unknown = True
@@ -92,7 +92,7 @@ class LevelRead:
             self.voters.lose(exchange.node)
         else:
             assert exchange.head is not None
-            digest = Digest.parse(exchange.head.headers.get(DIGEST))
+            digest = DatabaseDigest.parse(exchange.head.headers.get(DIGEST))
             self.is_unknown = self.is_unknown or digest is None
             self._digests[primary] = digest or NO_DATABASE
             self.voters.record(exchange.node, exchange.head.headers)
@@ -106,7 +106,7 @@ class LevelRead:
         calls = self._calls
         return any(calls.ask(calls.nodes[primary], calls.request) for primary in self._digests)
 
-    def _repair_and_respond(self, first: Exchange) -> None:
+    def _repair_and_respond(self, first: BackendExchange) -> None:
         calls, counted = self._calls, self._counted()
         queried = first.node.index or 0
         primary = queried if queried in counted else next(iter(counted))

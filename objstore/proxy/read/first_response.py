@@ -12,16 +12,16 @@ from dataclasses import dataclass
 
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Reading, Timings
-from objstore.proxy.read.plan import Answer, ReadPlan
-from objstore.ring.model import Node
+from objstore.proxy.nodes.order import ReadCandidates, Timings
+from objstore.proxy.read.plan import ReadPlan, ReplicaResponse
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 
 
 @dataclass(frozen=True, slots=True)
-class ReadTimes:
+class ReadTimeouts:
     """The timeouts of a read, in seconds.
 
     answer_s: The time that a replica has to respond.
@@ -34,14 +34,14 @@ class ReadTimes:
     straggler_s: float
 
 
-class Read:
+class FirstResponseRead:
     """One read. After run(), the result is `winner` (its head is final, its body unread), or `status` and `heads`."""
 
     def __init__(
         self,
-        caller: Caller,
+        caller: BackendCaller,
         faults: FaultLog,
-        times: ReadTimes,
+        times: ReadTimeouts,
         request: BackendRequest,
         plan: ReadPlan,
         *,
@@ -55,9 +55,9 @@ class Read:
         self._timings = timings
         self._use_replication = use_replication
         self.plan = plan
-        self.winner: Exchange | None = None
+        self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
-        self._active: list[Exchange] = []
+        self._active: list[BackendExchange] = []
 
     @property
     def status(self) -> int:
@@ -67,14 +67,14 @@ class Read:
             return self.winner.head.status
         return self.plan.final()
 
-    def run(self, whom: Reading, at_once: int = 1) -> Exchange | None:
+    def run(self, whom: ReadCandidates, at_once: int = 1) -> BackendExchange | None:
         """Runs the read. at_once is the number of initial requests: all primaries if the newest copy is wanted."""
         self._query(whom.nodes, at_once)
         if self.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._query(iter(whom.doubtful), at_once)
         return self.winner
 
-    def _query(self, nodes: Iterator[Node], at_once: int) -> None:
+    def _query(self, nodes: Iterator[ReplicaLocation], at_once: int) -> None:
         has_more = True
         for _ in range(at_once):
             has_more = has_more and self._query_next(nodes)
@@ -111,7 +111,7 @@ class Read:
             return now_s + self._times.straggler_s
         return min(exchange.started_s for exchange in self._active) + self._times.answer_s
 
-    def _query_next(self, nodes: Iterator[Node]) -> bool:
+    def _query_next(self, nodes: Iterator[ReplicaLocation]) -> bool:
         """Sends the request to the next reachable replica. Returns False if none is left."""
         for node in nodes:
             exchange = self._caller.start(node, self._request, use_replication=self._use_replication)
@@ -122,7 +122,7 @@ class Read:
             self.plan.fail(node.index is None)
         return False
 
-    def _record(self, exchange: Exchange, *, is_alone: bool) -> None:
+    def _record(self, exchange: BackendExchange, *, is_alone: bool) -> None:
         """Records a completed exchange. is_alone is true if no other request is outstanding."""
         node, head = exchange.node, exchange.head
         is_handoff = node.index is None
@@ -141,7 +141,7 @@ class Read:
         self.heads.setdefault(head.status, head.headers)
         if is_alone and self.plan.accept(head.status, is_handoff):
             self.winner = exchange
-        elif self.plan.consider(Answer.of(head.status, head.headers, is_handoff)):
+        elif self.plan.consider(ReplicaResponse.of(head.status, head.headers, is_handoff)):
             self._let_go(self.winner)
             self.winner = exchange
         else:
@@ -150,7 +150,7 @@ class Read:
                 self._let_go(self.winner)
                 self.winner = None
 
-    def _let_go(self, exchange: Exchange | None) -> None:
+    def _let_go(self, exchange: BackendExchange | None) -> None:
         if exchange is not None and exchange.head is not None:
             exchange.let_go(self._times.straggler_s)
 

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from objstore.core.errors import DomainError
-from objstore.http.body import CountingSink, Sink
+from objstore.http.body import BodySink, CountingSink
 from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import Exchange
+from objstore.peers.exchange import BackendExchange
 
 CHUNK_BYTES = 65536
 _RESUMES_AT_MOST = 12
@@ -47,7 +47,7 @@ class Extent:
         return cls(int(matched[1]), int(matched[2]) + 1) if matched else None
 
 
-Resume = Callable[[Exchange, int, int], "Exchange | None"]
+Resume = Callable[[BackendExchange, int, int], "BackendExchange | None"]
 """Takes the failed exchange and the first and last byte. Returns an exchange for that range, or None to truncate."""
 
 
@@ -57,7 +57,7 @@ class ObjectBody:
     __slots__ = ("_exchange", "_length", "_extent", "_resume", "_stall_s", "_name", "_sent")
 
     def __init__(
-        self, exchange: Exchange, length: int, extent: Extent | None, resume: Resume, stall_s: float, name: str
+        self, exchange: BackendExchange, length: int, extent: Extent | None, resume: Resume, stall_s: float, name: str
     ) -> None:
         self._exchange = exchange
         self._length = length
@@ -67,7 +67,7 @@ class ObjectBody:
         self._name = name
         self._sent = 0
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         counted = CountingSink(sink)
         for _ in range(_RESUMES_AT_MOST):
             before = counted.count

@@ -15,15 +15,15 @@ policy that allows it, the object may have been stored while all primaries were 
 
 from __future__ import annotations
 
-from objstore.consistency.in_sync_replicas import Voters
-from objstore.consistency.read_quorum import Agreement
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.read_quorum import ReadQuorum
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.exchange import BackendRequest, Exchange, Found
+from objstore.peers.exchange import BackendExchange, BackendRequest, LocalResponse
 from objstore.proxy.read.primary_calls import PrimaryCalls
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
-from objstore.wire.consistency.times import Times
+from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.object_read import CHANGED, WRITTEN
 
 _ROUNDS_AT_MOST = 16
@@ -40,23 +40,23 @@ _WITH_COPY = frozenset(
 )
 
 
-def may_be_under_way(stamp: Timestamp, clock: Clock) -> bool:
+def may_be_in_flight(stamp: Timestamp, clock: Clock) -> bool:
     return abs(clock.now().seconds - stamp.seconds) < _IN_FLIGHT_S
 
 
-class FoundRead:
+class LocalQuorumRead:
     """The result of a quorum read that needed no request, because a majority of the replicas is on this node."""
 
     __slots__ = ("status", "heads", "winner")
 
-    def __init__(self, request: BackendRequest, node: Node, found: Found) -> None:
+    def __init__(self, request: BackendRequest, node: ReplicaLocation, found: LocalResponse) -> None:
         self.status = found.head.status
         self.heads: dict[int, dict[str, str]] = {}
-        self.winner = Exchange(node, slot=0, interim=False)
+        self.winner = BackendExchange(node, slot=0, interim=False)
         self.winner.settle(request, found)
 
 
-class AgreedRead:
+class ObjectQuorumRead:
     """One quorum read of an object.
 
     Call run() once. The result is then `winner`, whose head is final and whose body is unread, or else `status` and
@@ -68,11 +68,11 @@ class AgreedRead:
         self._calls = calls
         self._clock = clock
         self._is_thorough = is_thorough
-        self._quorum = Agreement(calls.seats.count, calls.seats.shared)
-        self._in_sync = Voters(calls.seats)
+        self._quorum = ReadQuorum(calls.seats.count, calls.seats.shared)
+        self._in_sync = InSyncReplicas(calls.seats)
         self._repair_count = self._failures = 0
-        self._full: Exchange | None = None
-        self.winner: Exchange | None = None
+        self._full: BackendExchange | None = None
+        self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
         self.knows_nothing = False
@@ -103,7 +103,7 @@ class AgreedRead:
         """Takes the fast path: two of three primaries return identical timestamps, which then need not be parsed."""
         if self._quorum.majority != 2:
             return False
-        responded: list[Exchange] = []
+        responded: list[BackendExchange] = []
         while len(responded) < 2 and (completed := self._calls.wait()):
             responded += completed
         full = next((each for each in responded if each.request is self._calls.request), None)
@@ -117,7 +117,7 @@ class AgreedRead:
             self._record(exchange)
         return False
 
-    def _is_same_copy(self, full: Exchange, short: Exchange) -> bool:
+    def _is_same_copy(self, full: BackendExchange, short: BackendExchange) -> bool:
         """Returns whether both responses describe the same existing object and come from in-sync replicas."""
         one, other = full.head, short.head
         if one is None or other is None or one.status >= HTTPStatus.BAD_REQUEST or other.status != HTTPStatus.OK:
@@ -143,7 +143,7 @@ class AgreedRead:
         quorum = self._quorum
         if quorum.is_majority(holders) or self._repair_count >= _REPAIRS_MAX or quorum.spread() is None:
             return True
-        return self._failures > 0 and not may_be_under_way(quorum.copy_of(holders[0]).touched, self._clock)
+        return self._failures > 0 and not may_be_in_flight(quorum.copy_of(holders[0]).touched, self._clock)
 
     def _repair_all(self) -> None:
         for _ in self._calls.nodes:
@@ -153,7 +153,7 @@ class AgreedRead:
             if self._failures or not self._repair():
                 break
 
-    def _record(self, exchange: Exchange) -> None:
+    def _record(self, exchange: BackendExchange) -> None:
         calls, node = self._calls, exchange.node
         primary = node.index or 0
         if calls.is_unknown(exchange):
@@ -165,7 +165,7 @@ class AgreedRead:
             return
         head = exchange.head
         assert head is not None
-        times = Times.of(is_success(head.status) or head.status in _WITH_COPY, head.headers)
+        times = ReplicaTimes.of(is_success(head.status) or head.status in _WITH_COPY, head.headers)
         self._in_sync.record(node, head.headers)
         self._quorum.record(primary, times, self._in_sync.indexes)
         if exchange.request is calls.request:

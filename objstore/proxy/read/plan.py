@@ -28,7 +28,7 @@ _TOUCHED_TIMESTAMPS = (CHANGED, "x-timestamp")
 _DEFINITE = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE})
 
 
-class Answer(NamedTuple):
+class ReplicaResponse(NamedTuple):
     """A replica's response.
 
     timestamp: The timestamp of its data or its tombstone; ZERO if unknown.
@@ -42,7 +42,7 @@ class Answer(NamedTuple):
     touched: Timestamp = ZERO
 
     @classmethod
-    def of(cls, status: int, headers: Mapping[str, str], is_handoff: bool) -> Answer:
+    def of(cls, status: int, headers: Mapping[str, str], is_handoff: bool) -> ReplicaResponse:
         # A 412 from a replica without a copy says nothing about the others. A replica with a copy includes its ETag.
         has_copy = is_success(status) or status in _DEFINITE or (status == 412 and "etag" in headers)
         if not has_copy:
@@ -50,7 +50,7 @@ class Answer(NamedTuple):
             return cls(status, _first(headers, _GONE_TIMESTAMPS), is_handoff, False)
         return cls(status, _first(headers, _DATA_TIMESTAMPS), is_handoff, True, _first(headers, _TOUCHED_TIMESTAMPS))
 
-    def is_newer_than(self, other: Answer) -> bool:
+    def is_newer_than(self, other: ReplicaResponse) -> bool:
         return (self.timestamp, self.touched) > (other.timestamp, other.touched)
 
 
@@ -62,13 +62,13 @@ class ReadPlan:
         self._primary_count = primary_count
         self._required = answers_required
         self._forgiven = forgiven
-        self._responses: list[Answer] = []
+        self._responses: list[ReplicaResponse] = []
         self._deleted_at = ZERO
         self._primaries_responded = 0
         self._primaries_failed = 0
         self.best: int | None = None
 
-    def consider(self, answer: Answer) -> bool:
+    def consider(self, answer: ReplicaResponse) -> bool:
         """Records a response and returns True if it is the best so far. Responses are indexed in order of arrival."""
         index = len(self._responses)
         self._responses.append(answer)
@@ -92,7 +92,7 @@ class ReadPlan:
         """
         if self._responses or self._required != 1 or not (is_success(status) or status in _DEFINITE):
             return False
-        self._responses.append(Answer(status, ZERO, is_handoff, True))
+        self._responses.append(ReplicaResponse(status, ZERO, is_handoff, True))
         self._primaries_responded += not is_handoff
         self.best = 0
         return True

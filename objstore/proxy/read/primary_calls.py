@@ -13,24 +13,24 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from objstore.consistency.joint_quorum import seats_of
+from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.http.headers import title
 from objstore.http.client.api import PeerTimedOut, ResponseHead
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import Timings
-from objstore.proxy.read.first_response import ReadTimes
-from objstore.ring.model import Node
+from objstore.proxy.read.first_response import ReadTimeouts
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.wire.consistency.lease import HOLDER
+from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.times import SPREAD, TIMES, TO, devices_in
 from objstore.wire.request import POLICY_INDEX, TRANSACTION
 
 RETRY_S = 600.0
 """How long a server that does not support TIMES gets a HEAD instead."""
-_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(HOLDER))
+_KEPT = (title(POLICY_INDEX), title(TRANSACTION), title(LESSEE))
 _UNRESPONSIVE_FACTOR = 4
 
 
@@ -41,18 +41,18 @@ class PlainPeers:
         self._clock = clock
         self._until: dict[tuple[str, int], float] = {}
 
-    def add(self, node: Node) -> None:
+    def add(self, node: ReplicaLocation) -> None:
         self._until[node.address] = self._clock.monotonic() + RETRY_S
 
-    def __contains__(self, node: Node) -> bool:
+    def __contains__(self, node: ReplicaLocation) -> bool:
         return bool(self._until) and self._until.get(node.address, 0.0) > self._clock.monotonic()
 
 
 @dataclass(frozen=True, slots=True)
-class Means:
+class PrimaryCallContext:
     """The dependencies that all such calls of a worker share. timings is None if response times are not recorded."""
 
-    caller: Caller
+    caller: BackendCaller
     faults: FaultLog
     plain: PlainPeers
     timings: Timings | None = None
@@ -62,7 +62,12 @@ class PrimaryCalls:
     """The requests of one operation. `request` is the client's; `how_new` is the TIMES request to the other members."""
 
     def __init__(
-        self, means: Means, times: ReadTimes, request: BackendRequest, primaries: Sequence[Node], use_replication: bool
+        self,
+        means: PrimaryCallContext,
+        times: ReadTimeouts,
+        request: BackendRequest,
+        primaries: Sequence[ReplicaLocation],
+        use_replication: bool,
     ) -> None:
         """Takes as `primaries` all members of the partition, in the order in which to query them."""
         self._context = means
@@ -72,9 +77,9 @@ class PrimaryCalls:
         kept = [item for item in request.headers if item[0] in _KEPT]
         self.how_new = BackendRequest(TIMES, request.path.partition("?")[0], [("Host", "localhost"), *kept])
         self.nodes = {node.index or 0: node for node in primaries}
-        self.seats = seats_of(primaries)
+        self.seats = replica_slots_of(primaries)
         self._waiting = deque(primaries)
-        self.active: list[Exchange] = []
+        self.active: list[BackendExchange] = []
 
     def ask_next(self, request: BackendRequest) -> bool:
         """Sends the request to the next reachable member. Returns False if none is left."""
@@ -87,7 +92,7 @@ class PrimaryCalls:
         while self._waiting:
             self.ask(self._waiting.popleft(), request)
 
-    def ask(self, node: Node, request: BackendRequest) -> bool:
+    def ask(self, node: ReplicaLocation, request: BackendRequest) -> bool:
         if request.method == TIMES and node in self._context.plain:
             request = request._replace(method="HEAD")
         exchange = self._context.caller.start(node, request, use_replication=self._use_replication)
@@ -97,7 +102,7 @@ class PrimaryCalls:
         self._context.faults.failed(node, exchange.failure)
         return False
 
-    def wait(self, until_s: float = math.inf) -> list[Exchange]:
+    def wait(self, until_s: float = math.inf) -> list[BackendExchange]:
         """Waits for exchanges to complete or fail, and returns them; they are no longer active.
 
         Returns [] if no exchange is active, if `until_s` has passed, or after it has hedged or timed out a slow
@@ -114,7 +119,7 @@ class PrimaryCalls:
             self._hedge_or_time_out()
         return completed
 
-    def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[Node, ResponseHead]]:
+    def wait_for_heads(self, until_s: float = math.inf) -> list[tuple[ReplicaLocation, ResponseHead]]:
         """Waits as wait() does and returns the members with their heads, without bodies, failures and 5xx responses."""
         heads = []
         for exchange in self.wait(until_s):
@@ -126,7 +131,7 @@ class PrimaryCalls:
             heads.append((exchange.node, exchange.head))
         return heads
 
-    def is_answered(self, exchange: Exchange) -> bool:
+    def is_answered(self, exchange: BackendExchange) -> bool:
         """Returns False for a failure or a 5xx response, and counts that against the replica."""
         if exchange.head is None:
             assert exchange.failure is not None
@@ -138,7 +143,7 @@ class PrimaryCalls:
             return False
         return True
 
-    def is_unknown(self, exchange: Exchange) -> bool:
+    def is_unknown(self, exchange: BackendExchange) -> bool:
         """Returns whether the server has rejected TIMES as unsupported, and remembers it if so."""
         head = exchange.head
         if exchange.request.method != TIMES or head is None or head.status != HTTPStatus.METHOD_NOT_ALLOWED:
@@ -149,9 +154,9 @@ class PrimaryCalls:
 
     def spread(self, holder: int, lacking: Sequence[int]) -> list[int]:
         """Has one member push its data to others. Returns the members that now have the data."""
-        return self.spread_from(self.nodes[holder], lacking)
+        return self.repair_push_from(self.nodes[holder], lacking)
 
-    def spread_from(self, holder: Node, lacking: Sequence[int]) -> list[int]:
+    def repair_push_from(self, holder: ReplicaLocation, lacking: Sequence[int]) -> list[int]:
         """Has any replica, even a handoff, push its data to these members. Returns those that now have the data."""
         ids = {self.nodes[primary].id: primary for primary in lacking}
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
@@ -171,7 +176,7 @@ class PrimaryCalls:
             exchange.discard()
         self.active.clear()
 
-    def let_go(self, exchange: Exchange) -> None:
+    def let_go(self, exchange: BackendExchange) -> None:
         exchange.let_go(self._times.straggler_s)
 
     def _deadline_s(self) -> float:
@@ -179,7 +184,7 @@ class PrimaryCalls:
             return green.monotonic() + self._times.concurrency_s
         return min(exchange.started_s + self._timeout_s(exchange) for exchange in self.active)
 
-    def _timeout_s(self, exchange: Exchange) -> float:
+    def _timeout_s(self, exchange: BackendExchange) -> float:
         """Returns the timeout of an exchange. It is shorter for a server that is known to be unresponsive."""
         concurrency_s = self._times.concurrency_s
         if concurrency_s is not None and self._context.faults.is_silent(exchange.node):

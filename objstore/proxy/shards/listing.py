@@ -26,11 +26,11 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
-from objstore.proxy.shards.page import Item, Page, Span
+from objstore.proxy.shards.page import Item, NameSpan, ShardedPage
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
 from objstore.wire.header_values import count
 from objstore.wire.request import POLICY_INDEX
-from objstore.wire.shard_range import LISTING, State
+from objstore.wire.shard_range import LISTING, ShardState
 
 _WINDOW_ROWS_MIN = 100
 """The row limit of the first request of a merge, and of the first request after a skipped subdirectory."""
@@ -55,7 +55,7 @@ class _Source(NamedTuple):
     """A database that may hold rows of a span, with the state of its shard range."""
 
     path: str
-    span: Span
+    span: NameSpan
     state: int
 
 
@@ -65,9 +65,9 @@ class ShardedListing:
     def __init__(self, reads: ShardReads, selection: Selection) -> None:
         self._reads = reads
         self._selection = selection
-        self._page = Page(selection)
+        self._page = ShardedPage(selection)
         self._limit_max = reads.services.cluster.limits.container_listing_limit
-        self._sources = [_Source(reads.root, Span(), State.ACTIVE)]
+        self._sources = [_Source(reads.root, NameSpan(), ShardState.ACTIVE)]
         self._sharded: dict[str, bool] = {}
         """The sources that have shards, parents first, and whether each still holds rows itself."""
         self._can_merge = True
@@ -92,12 +92,12 @@ class ShardedListing:
     def _add_shards_of(self, path: str) -> None:
         if len(self._sharded) >= _SHARDED_MAX:
             raise ShardUnavailable(path, f"more than {_SHARDED_MAX} shards are sharded themselves")
-        first = self._reads.rows(path, self._page.names_in(Span(), 1)) if self._can_merge else None
+        first = self._reads.rows(path, self._page.names_in(NameSpan(), 1)) if self._can_merge else None
         self._can_merge = first is not None
         self._sharded[path] = first is None or any(first.pages)
         parents = {source.span for source in self._sources if source.path == path}
         for item in self._reads.ranges(path, self._selection):
-            spans = (Span(item.lower, item.upper).within(parent) for parent in parents)
+            spans = (NameSpan(item.lower, item.upper).within(parent) for parent in parents)
             self._sources += [
                 _Source(item.name, span, item.state)
                 for span in spans
@@ -115,7 +115,7 @@ class ShardedListing:
         cleaved = [source.path for source in covering if source.state in LISTING]
         return next((path for path in cleaved if path not in self._sharded), cleaved[-1])
 
-    def _list(self, span: Span, path: str) -> None:
+    def _list(self, span: NameSpan, path: str) -> None:
         """Takes the next items of a span from the listing of one database."""
         page, position = self._page, self._page.position
         # The one extra item makes up for a subdirectory that has been listed already.
@@ -130,7 +130,7 @@ class ShardedListing:
         elif page.position == position:
             raise ShardUnavailable(path, "its listing does not advance")
 
-    def _merge(self, span: Span, paths: list[str]) -> None:
+    def _merge(self, span: NameSpan, paths: list[str]) -> None:
         """Takes the next items of a span from the merged rows of several databases."""
         page, position = self._page, self._page.position
         selection = page.names_in(span, min(self._window_rows, self._limit_max))

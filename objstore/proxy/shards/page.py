@@ -15,7 +15,7 @@ Item = Mapping[str, Any]
 _LAST_CHARACTER = "\U0010ffff"
 
 
-class Span(NamedTuple):
+class NameSpan(NamedTuple):
     """The names with lower < name <= upper. "" is unbounded on either side."""
 
     lower: str = ""
@@ -25,11 +25,11 @@ class Span(NamedTuple):
     def is_empty(self) -> bool:
         return bool(self.upper) and self.upper <= self.lower
 
-    def within(self, other: Span) -> Span:
-        return Span(max(self.lower, other.lower), _least_upper(self.upper, other.upper))
+    def within(self, other: NameSpan) -> NameSpan:
+        return NameSpan(max(self.lower, other.lower), _least_upper(self.upper, other.upper))
 
 
-class Page:
+class ShardedPage:
     """Collects items in listing order. `rest` is the part of the namespace that has not been listed yet."""
 
     def __init__(self, selection: Selection) -> None:
@@ -42,7 +42,7 @@ class Page:
         self._after, self._before = selection.marker, selection.end_marker
         if selection.reverse:
             self._after, self._before = self._before, self._after
-        self._rest: Span | None = Span()
+        self._rest: NameSpan | None = NameSpan()
         # A subdirectory that equals a marker is not listed, and none is listed twice.
         self._hidden = {selection.marker, selection.end_marker}
 
@@ -50,24 +50,24 @@ class Page:
     def missing_count(self) -> int:
         return self._selection.limit - len(self.items)
 
-    def next_span(self, spans: Iterable[Span]) -> Span | None:
+    def next_span(self, spans: Iterable[NameSpan]) -> NameSpan | None:
         """Returns the next span to list, which no bound of `spans` divides, or None if the page is complete."""
         if self._rest is None or self.missing_count <= 0:
             return None
         rest = self._rest
         bounds = {bound for span in spans for bound in span if bound > rest.lower}
         edges = [rest.lower, *sorted(bound for bound in bounds if not rest.upper or bound < rest.upper), rest.upper]
-        parts = map(Span, edges, edges[1:])
+        parts = map(NameSpan, edges, edges[1:])
         return next(filter(self.may_include, reversed([*parts]) if self._selection.reverse else parts), None)
 
-    def may_include(self, span: Span) -> bool:
+    def may_include(self, span: NameSpan) -> bool:
         """Returns whether the markers and the prefix leave any names in a span."""
         if span.upper and (span.upper <= self._after or span.upper < self._prefix):
             return False
         before = _least_upper(self._before, after_prefix(self._prefix) or "")
         return not before or max(span.lower, self._after) < before
 
-    def selection_in(self, span: Span, limit: int) -> Selection:
+    def selection_in(self, span: NameSpan, limit: int) -> Selection:
         """Returns the selection for the next items of a span, for add_items()."""
         after, before = max(self._after, span.lower), _least_upper(self._before, span.upper and f"{span.upper}\0")
         if self._delimiter and after.endswith(self._delimiter):
@@ -75,7 +75,7 @@ class Page:
         marker, end_marker = (before, after) if self._selection.reverse else (after, before)
         return replace(self._selection, limit=limit, marker=marker, end_marker=end_marker)
 
-    def names_in(self, span: Span, limit: int) -> Selection:
+    def names_in(self, span: NameSpan, limit: int) -> Selection:
         """Returns the selection for the next objects of a span, without subdirectories, for add_objects()."""
         return replace(self.selection_in(span, limit), prefix=self._prefix, delimiter="", path=None)
 
@@ -111,12 +111,12 @@ class Page:
         else:
             self._after = max(self._after, name)
 
-    def finish(self, span: Span) -> None:
+    def finish(self, span: NameSpan) -> None:
         """Records that a span has no further items."""
         if self._selection.reverse:
-            self._rest = Span("", span.lower) if span.lower else None
+            self._rest = NameSpan("", span.lower) if span.lower else None
         else:
-            self._rest = Span(span.upper, "") if span.upper else None
+            self._rest = NameSpan(span.upper, "") if span.upper else None
 
     @property
     def position(self) -> str:

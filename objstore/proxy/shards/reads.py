@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
-from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.core.errors import BadRequest
 from objstore.core.listing import Selection
 from objstore.db.merge import ObjectRow
@@ -16,10 +16,10 @@ from objstore.db.replication.wire_rows import object_row_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.peers.exchange import BackendRequest, Exchange
+from objstore.peers.exchange import BackendExchange, BackendRequest
 from objstore.proxy.listings import LISTING_BYTES_AT_MOST, fetch, listing_headers
 from objstore.proxy.read.primary_calls import PrimaryCalls
-from objstore.proxy.services import Place, Services, uses_replication
+from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.proxy.shards.page import Item
 from objstore.proxy.write.update_targets import Headers
 from objstore.wire import shard_range
@@ -38,14 +38,14 @@ class ShardUnavailable(Exception):
         super().__init__(f"database={path!r} problem={str(problem)!r}")
 
 
-class Items(NamedTuple):
+class ShardItems(NamedTuple):
     """The items of one database. If is_sharded, the container has shards with further items."""
 
     items: list[Item]
     is_sharded: bool
 
 
-class Rows(NamedTuple):
+class ShardRows(NamedTuple):
     """The first rows and tombstones of each replica that responded. is_sharded is as in ShardItems."""
 
     pages: list[list[ObjectRow]]
@@ -80,7 +80,7 @@ class ShardReads:
                 raise ShardUnavailable(path, f"{item.name} cannot be one of its shards")
         return ranges
 
-    def items(self, path: str, selection: Selection) -> Items:
+    def items(self, path: str, selection: Selection) -> ShardItems:
         """Returns an ordinary listing of one database."""
         response = self._get(path, _query(selection), self._headers(selection))
         if not lists_objects_of(response.headers, self.policy_index):
@@ -91,9 +91,9 @@ class ShardReads:
                 raise ValueError("a name is not text")
         except (ValueError, TypeError, KeyError) as error:
             raise ShardUnavailable(path, repr(error)) from None
-        return Items(items, is_sharded(response.headers))
+        return ShardItems(items, is_sharded(response.headers))
 
-    def rows(self, path: str, selection: Selection) -> Rows | None:
+    def rows(self, path: str, selection: Selection) -> ShardRows | None:
         """Returns rows and tombstones, from a majority of the replicas if consistency is strong and from one otherwise.
 
         Replicas do not exchange rows while sharding, so no single replica is known to have them all. Returns None if
@@ -108,9 +108,9 @@ class ShardReads:
         finally:
             calls.close()
 
-    def _collect(self, path: str, place: Place, calls: PrimaryCalls) -> Rows | None:
+    def _collect(self, path: str, place: RingLocation, calls: PrimaryCalls) -> ShardRows | None:
         pages: list[list[ObjectRow]] = []
-        in_sync, response_count = Voters(calls.seats), 0
+        in_sync, response_count = InSyncReplicas(calls.seats), 0
         has_shards = is_unsupported = False
         calls.ask_all(calls.request)
         while calls.active:
@@ -131,12 +131,12 @@ class ShardReads:
                 in_sync.record(exchange.node, headers)
             has_quorum = len(in_sync.seats) >= calls.seats.majority or response_count == len(calls.nodes)
             if pages and (has_quorum or not place.settings.is_strong):
-                return Rows(pages, has_shards)
+                return ShardRows(pages, has_shards)
         if is_unsupported:
             return None
         raise ShardUnavailable(path, f"{len(pages)} of {len(calls.nodes)} replicas returned their rows")
 
-    def _rows_in(self, exchange: Exchange, place: Place) -> list[ObjectRow] | None:
+    def _rows_in(self, exchange: BackendExchange, place: RingLocation) -> list[ObjectRow] | None:
         """Returns the rows in a response, or None if the body is truncated or malformed."""
         body = exchange.read_body(place.settings.node_timeout, LISTING_BYTES_AT_MOST)
         try:
@@ -151,11 +151,11 @@ class ShardReads:
             raise ShardUnavailable(path, f"status {response.status}")
         return response
 
-    def _backend(self, place: Place, query: Mapping[str, str], headers: Headers) -> BackendRequest:
+    def _backend(self, place: RingLocation, query: Mapping[str, str], headers: Headers) -> BackendRequest:
         target = f"{place.path}?{urlencode({**query, 'format': 'json'}, quote_via=quote)}"
         return BackendRequest("GET", target, listing_headers(self.services, self.request, headers))
 
-    def _place(self, path: str) -> Place:
+    def _place(self, path: str) -> RingLocation:
         return self.services.container_place(*path.split("/"))
 
     def _headers(self, selection: Selection) -> Headers:

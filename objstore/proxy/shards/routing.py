@@ -19,7 +19,7 @@ from objstore.http.wsgi.request import Request
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.listings import fetch, listing_headers
 from objstore.proxy.services import Services
-from objstore.runtime.concurrency.single_flight import GivenUp, SingleFlight
+from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 from objstore.wire import shard_range
 from objstore.wire.consistency.lease import LEASE_S
 from objstore.wire.update_targets import shard_path
@@ -56,7 +56,7 @@ class ShardRouter:
         if entry is None or entry.expires_s < self._services.clock.monotonic():
             try:
                 entry = self._fetches.run(root, partial(self._refresh, request, root))
-            except GivenUp:
+            except FlightAborted:
                 return None
         first = bisect_left(entry.ranges, True, key=lambda item: not item.upper or obj <= item.upper)
         name = next((item.name for item in entry.ranges[first:] if item.lower < obj), root)

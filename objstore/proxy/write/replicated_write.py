@@ -24,39 +24,39 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from objstore.consistency.in_sync_replicas import Voters
-from objstore.consistency.joint_quorum import Seats
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.core.http.headers import LATER
 from objstore.http.client.api import PeerBroken, ResponseHead
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.exchange import Caller, Exchange
+from objstore.peers.exchange import BackendCaller, BackendExchange
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Writing
-from objstore.proxy.write.slots import Replicas
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.write.slots import WriteSlots
 from objstore.proxy.write.states import (
     DECIDED,
-    LENDS,
     SERVED,
+    USES_HANDOFFS,
     WITH_NODE,
-    Event,
-    Standing,
-    State,
-    standing,
-    standing_before_body,
+    SlotEvent,
+    SlotState,
+    WriteProgress,
+    progress_before_body,
+    progress_of,
 )
 from objstore.proxy.write.target_takeover import repeated, taken_over
 from objstore.proxy.write.update_targets import RequestPlan
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.consistency.times import VOTE
+from objstore.wire.consistency.times import STALE
 from objstore.wire.object_put import Offers
 
-FINAL_PATIENCE_S = 60.0
+FINAL_TIMEOUT_S = 60.0
 """The wait for final responses while there is no quorum. The body cannot be resent, and its fsync may be slow."""
 
 
-class WriteTimes(NamedTuple):
+class WriteTimeouts(NamedTuple):
     """The timeouts of a write, in seconds; see the module's docstring."""
 
     answer_s: float
@@ -75,34 +75,34 @@ class WriteReply(NamedTuple):
     device: int = -1
 
 
-class Write:
+class ReplicatedWrite:
     """One write. Call run(), or open(), begin_body() and finish(); the result is in `status` and `replies`."""
 
     def __init__(
         self,
-        caller: Caller,
+        caller: BackendCaller,
         faults: FaultLog,
-        times: WriteTimes,
+        times: WriteTimeouts,
         plan: RequestPlan,
         replica_count: int,
         *,
         use_replication: bool = False,
-        seats: Seats | None = None,
+        seats: ReplicaSlots | None = None,
         **rules: bool,
     ) -> None:
         """Takes `seats` if a replica moves, and the `rules` of WriteQuorum."""
         self.seats = seats
         self.times = times
         self.quorum = WriteQuorum(replica_count, **rules)
-        self.replicas = Replicas(caller, faults, plan, replica_count, use_replication=use_replication)
+        self.replicas = WriteSlots(caller, faults, plan, replica_count, use_replication=use_replication)
         self.replies: list[WriteReply] = []
         """The final responses, except 5xx."""
         self.ready_heads: list[WriteReply] = []
         """The 100 Continue responses."""
-        self.stored: dict[int, Node] = {}
+        self.stored: dict[int, ReplicaLocation] = {}
         """The replicas that have applied the write, by slot."""
-        self._ready: dict[int, Exchange] = {}
-        self._in_sync = Voters(seats)
+        self._ready: dict[int, BackendExchange] = {}
+        self._in_sync = InSyncReplicas(seats)
         self._counted_slots: dict[int, int] = {}
         """Maps each counted member's index to its slot in this write."""
         self._pair: dict[int, WriteReply] = {}
@@ -130,9 +130,9 @@ class Write:
         return [reply if reply.slot in slots else reply._replace(is_primary=False) for reply in self.replies]
 
     @property
-    def shared_votes(self) -> Sequence[WriteReply]:
+    def shared_slot_replies(self) -> Sequence[WriteReply]:
         """The responses of the in-sync members of the shared slot, whichever of them represents it in `votes`."""
-        return [reply for reply in self._pair.values() if VOTE not in reply.headers]
+        return [reply for reply in self._pair.values() if STALE not in reply.headers]
 
     def _is_counted(self, reply: WriteReply) -> bool:
         if any(reply is each for each in self._pair.values()):
@@ -144,7 +144,7 @@ class Write:
         """Returns the first response with this status, whose headers and body the client gets."""
         return next((reply for reply in self.replies if reply.status == status), None)
 
-    def run(self, whom: Writing, *, can_be_dated_again: bool = False) -> int:
+    def run(self, whom: WriteCandidates, *, can_be_dated_again: bool = False) -> int:
         """Sends the write and returns its status.
 
         can_be_dated_again: The write will be retried with a new timestamp after a conflict. It is then not sent to
@@ -158,7 +158,7 @@ class Write:
             self.pass_rows_on(self.served(), [slot for slot in self.stored if slot < self.replicas.count])
         return self.status
 
-    def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
+    def open(self, whom: WriteCandidates, *, needs_footers: bool = False) -> bool:
         """Sends the request heads, and returns True if a quorum is waiting for the body.
 
         Otherwise all requests are abandoned, and `quorum` and `replies` give the reason. With needs_footers, a server
@@ -169,10 +169,10 @@ class Write:
         self._gather(self._progress_before_body, self.times.answer_s)
         found = self._progress_before_body()
         # A rejection ends the wait early, so the servers that have not responded are not at fault.
-        self.replicas.give_up("" if found is Standing.OVER else "no 100 Continue")
-        if found is not Standing.DONE:
+        self.replicas.give_up("" if found is WriteProgress.OVER else "no 100 Continue")
+        if found is not WriteProgress.DONE:
             self.abandon()
-        return found is Standing.DONE
+        return found is WriteProgress.DONE
 
     def abandon(self) -> None:
         """Closes the connections of the servers that are waiting for the body."""
@@ -180,21 +180,21 @@ class Write:
             exchange.discard()
         self._ready.clear()
 
-    def begin_body(self) -> list[Exchange]:
+    def begin_body(self) -> list[BackendExchange]:
         """Returns the exchanges that get the body. No replica can be replaced after this."""
         for slot in range(self.replicas.count):
-            self.replicas.happened(slot, Event.BODY)
+            self.replicas.happened(slot, SlotEvent.BODY)
         ready = list(self._ready.values())
         self._ready.clear()
         return ready
 
-    def finish(self, exchanges: Sequence[Exchange]) -> None:
+    def finish(self, exchanges: Sequence[BackendExchange]) -> None:
         """Waits for the final responses of the servers that have received the whole body."""
         for exchange in exchanges:
             exchange.connection.mark_request_whole()
             exchange.expect_final()
         self.replicas.active = list(exchanges)
-        self._gather(self._progress, max(self.times.answer_s, FINAL_PATIENCE_S))
+        self._gather(self._progress, max(self.times.answer_s, FINAL_TIMEOUT_S))
         self.replicas.give_up("no final response")
 
     def served(self) -> set[int]:
@@ -203,7 +203,7 @@ class Write:
         An unresponsive server sends its rows when it resumes. This does not hold for a promised write, which it will
         then reject as too late.
         """
-        return self.replicas.in_states(*((State.STORED,) if self.quorum.is_promised else WITH_NODE))
+        return self.replicas.in_states(*((SlotState.STORED,) if self.quorum.is_promised else WITH_NODE))
 
     def pass_rows_on(self, served: set[int], takers: Sequence[int], etag: str = "") -> None:
         """Has the first of `takers`, which stored the write, send the rows of failed slots that had no replacement."""
@@ -214,34 +214,34 @@ class Write:
             if request.method == "DELETE" or (request.method == "PUT" and etag):
                 self.replicas.tell(self.stored[slot], repeated(request, footers, etag), self.times.lend_s)
 
-    def _progress(self) -> Standing:
-        return standing(
+    def _progress(self) -> WriteProgress:
+        return progress_of(
             self.quorum, (_slot_of(exchange) for exchange in self.replicas.active if self._counts(exchange))
         )
 
-    def _progress_before_body(self) -> Standing:
+    def _progress_before_body(self) -> WriteProgress:
         counted = [exchange for exchange in self._ready.values() if self._counts(exchange)]
         if self.seats is not None and self.quorum.is_strong:
             in_pair = sum(exchange.node.index in self.seats.pair for exchange in counted)
             ready = len(counted) - in_pair + (in_pair == 2)
         else:
             ready = len(set(map(_slot_of, counted)))
-        return standing_before_body(self.quorum.quorum, ready, [reply.status for reply in self.replies])
+        return progress_before_body(self.quorum.quorum, ready, [reply.status for reply in self.replies])
 
-    def _counts(self, exchange: Exchange) -> bool:
+    def _counts(self, exchange: BackendExchange) -> bool:
         is_primary = exchange.node.index is not None
         return _slot_of(exchange) < self.replicas.count and (is_primary or not self.quorum.is_strong)
 
-    def _gather(self, progress: Callable[[], Standing], answer_s: float) -> None:
+    def _gather(self, progress: Callable[[], WriteProgress], answer_s: float) -> None:
         """Processes responses until there is nothing left to wait for."""
         replicas, post_quorum_s = self.replicas, self.times.post_quorum_s
         now_s = green.monotonic()
         give_up_s = now_s + answer_s
         handoff_at_s = min(now_s + self.times.lend_s, give_up_s)
-        found = Standing.OPEN
-        while found is not Standing.OVER:
+        found = WriteProgress.OPEN
+        while found is not WriteProgress.OVER:
             if (found in DECIDED or not replicas.active) and self._try_handoffs():
-                found = Standing.OPEN
+                found = WriteProgress.OPEN
             if not replicas.active and (found in DECIDED or not replicas.resort()):
                 break
             if found in DECIDED:
@@ -258,10 +258,12 @@ class Write:
             # The unresponsive replicas have had their time, but the write may continue on handoffs.
             is_undecided = self.quorum.is_split or self.quorum.needs_all
             is_hopeless = now_s >= give_up_s or (is_undecided and replicas.are_frozen())
-            has_new_handoff = found in LENDS and replicas.stand_in(with_doubtful=found is not Standing.DONE)
+            has_new_handoff = found in USES_HANDOFFS and replicas.stand_in(
+                with_doubtful=found is not WriteProgress.DONE
+            )
             if is_hopeless and not has_new_handoff:
                 break
-            if found is Standing.DONE:
+            if found is WriteProgress.DONE:
                 give_up_s = now_s + post_quorum_s
             handoff_at_s = min(give_up_s, now_s + post_quorum_s)
 
@@ -272,7 +274,7 @@ class Write:
         self._has_tried_handoffs = True
         return self.replicas.ask_further(absent)
 
-    def _record(self, exchange: Exchange) -> None:
+    def _record(self, exchange: BackendExchange) -> None:
         replicas, slot, head = self.replicas, exchange.slot, exchange.head
         if head is not None and head.status < HTTPStatus.OK:
             return self._record_interim(exchange, head)
@@ -285,16 +287,16 @@ class Write:
         reply = WriteReply(_slot_of(exchange), head.status, head.headers, body, is_primary, exchange.node.id)
         self.replies.append(reply)
         if head.status == HTTPStatus.CONFLICT and is_primary and self._can_be_retried:
-            replicas.spare_doubtful()
+            replicas.skip_error_limited()
         is_stored = is_success(head.status)
-        replicas.happened(slot, Event.STORED if is_stored else Event.DECLINED)
+        replicas.happened(slot, SlotEvent.STORED if is_stored else SlotEvent.DECLINED)
         if reply.slot < replicas.count:
             self._count(exchange.node, reply)
             if is_stored:
                 self.stored[slot] = exchange.node
         return None
 
-    def _count(self, node: Node, reply: WriteReply) -> None:
+    def _count(self, node: ReplicaLocation, reply: WriteReply) -> None:
         seat, slot = node.index, reply.slot
         if seat is None or not self.quorum.is_strong:
             return self.quorum.vote(slot, reply.status, is_primary=reply.is_primary)
@@ -308,7 +310,7 @@ class Write:
                 return None
             seat = self.seats.of(seat)
             slot = self._pair[seat].slot
-            reply = self._representative = max(self.shared_votes or self._pair.values(), key=self._precedence)
+            reply = self._representative = max(self.shared_slot_replies or self._pair.values(), key=self._precedence)
         if seat in in_sync:
             self._counted_slots[seat] = slot
         return self.quorum.vote(slot, reply.status, has_vote=seat in in_sync)
@@ -323,7 +325,7 @@ class Write:
         is_done = is_success(reply.status) or self.quorum.counts_as_deleted(reply.status)
         return not is_done, LATER in reply.headers, is_success(reply.status), reply.status
 
-    def _record_interim(self, exchange: Exchange, head: ResponseHead) -> None:
+    def _record_interim(self, exchange: BackendExchange, head: ResponseHead) -> None:
         """Handles a 100 Continue."""
         slot = exchange.slot
         earlier = self._ready.get(slot)
@@ -337,13 +339,13 @@ class Write:
             return self.replicas.failed(exchange)
         if earlier is not None:
             earlier.discard()
-        self.replicas.happened(slot, Event.CONTINUED)
+        self.replicas.happened(slot, SlotEvent.CONTINUED)
         self._ready[slot] = exchange
         self.ready_heads.append(WriteReply(slot, head.status, head.headers, b"", exchange.node.shares is None))
         return None
 
 
-def _slot_of(exchange: Exchange) -> int:
+def _slot_of(exchange: BackendExchange) -> int:
     """Returns the slot that an exchange counts for. The source of a moving replica counts for its destination's."""
     shares = exchange.node.shares
     return exchange.slot if shares is None else shares

@@ -12,16 +12,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from objstore.http.client.api import PeerTimedOut
-from objstore.peers.exchange import BackendRequest, Caller, Exchange, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Writing
-from objstore.proxy.write.states import TABLE, Event, State
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.write.states import TABLE, SlotEvent, SlotState
 from objstore.proxy.write.update_targets import RequestPlan
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 
 
-class Replicas:
+class WriteSlots:
     """The slots of one write. Call start() once, then fetch exchanges with settled() and report their outcomes.
 
     A slot is the number of a replica. Slots beyond the replica count hold extra recipients, which get the first slot's
@@ -30,69 +30,69 @@ class Replicas:
     """
 
     def __init__(
-        self, caller: Caller, faults: FaultLog, plan: RequestPlan, count: int, *, use_replication: bool = False
+        self, caller: BackendCaller, faults: FaultLog, plan: RequestPlan, count: int, *, use_replication: bool = False
     ) -> None:
         self.count = count
-        self.active: list[Exchange] = []
+        self.active: list[BackendExchange] = []
         """The exchanges that have not completed."""
         self.requests: Sequence[BackendRequest] = ()
         """The request of each replica, once started."""
-        self.unanswered: set[Node] = set()
+        self.unanswered: set[ReplicaLocation] = set()
         """The replicas that got a request and never responded. They may still apply it."""
-        self.erred: set[Node] = set()
+        self.erred: set[ReplicaLocation] = set()
         """The replicas that returned 5xx. They have usually not applied the write, but a drive can fail just
         afterwards."""
         self._caller = caller
         self._faults = faults
         self._plan = plan
         self._use_replication = use_replication
-        self._states: list[State] = []
-        self._handoffs: Iterator[Node] = iter(())
-        self._error_limited: Iterable[Node] = ()
+        self._states: list[SlotState] = []
+        self._handoffs: Iterator[ReplicaLocation] = iter(())
+        self._error_limited: Iterable[ReplicaLocation] = ()
         self._interim = False
 
-    def start(self, whom: Writing, *, interim: bool = False) -> None:
+    def start(self, whom: WriteCandidates, *, interim: bool = False) -> None:
         """Connects and sends the requests. With interim, an exchange completes at its 100 Continue."""
         self._handoffs, self._error_limited, self._interim = whom.handoffs, whom.doubtful, interim
-        self._states = [State.VACANT] * self.count + [State.PINNED] * (len(whom.slots) - self.count)
+        self._states = [SlotState.VACANT] * self.count + [SlotState.PINNED] * (len(whom.slots) - self.count)
         reached = [self._connect(slot, node) for slot, node in enumerate(whom.slots)]
         self.requests = self._plan([None if exchange is None else exchange.node for exchange in reached[: self.count]])
         for exchange in reached:
             if exchange is not None:
                 self._send(exchange)
 
-    def settled(self, deadline_s: float) -> list[Exchange]:
+    def settled(self, deadline_s: float) -> list[BackendExchange]:
         """Waits for exchanges to complete and returns them; they are no longer active. Returns [] at the deadline."""
         completed = wait_for_some(self.active, deadline_s)
         for exchange in completed:
             self.active.remove(exchange)
         return completed
 
-    def state(self, slot: int) -> State:
+    def state(self, slot: int) -> SlotState:
         return self._states[slot]
 
-    def in_states(self, *states: State) -> set[int]:
+    def in_states(self, *states: SlotState) -> set[int]:
         """Returns the slots in these states, without the extra recipients."""
         return {slot for slot in range(self.count) if self._states[slot] in states}
 
-    def happened(self, slot: int, event: Event) -> None:
+    def happened(self, slot: int, event: SlotEvent) -> None:
         state = self._states[slot]
         self._states[slot] = state = TABLE[state].get(event, state)
-        if event is Event.FAILED and state is State.VACANT:
+        if event is SlotEvent.FAILED and state is SlotState.VACANT:
             self._dispatch(slot)
 
-    def failed(self, exchange: Exchange) -> None:
+    def failed(self, exchange: BackendExchange) -> None:
         """Records that a server did not respond."""
         assert exchange.failure is not None
         self.unanswered.add(exchange.node)
         self._faults.failed(exchange.node, exchange.failure)
-        self.happened(exchange.slot, Event.FAILED)
+        self.happened(exchange.slot, SlotEvent.FAILED)
 
-    def refused(self, exchange: Exchange, status: int) -> None:
+    def refused(self, exchange: BackendExchange, status: int) -> None:
         """Records that a server returned 5xx."""
         self.erred.add(exchange.node)
         self._faults.refused(exchange.node, status)
-        self.happened(exchange.slot, Event.FAILED)
+        self.happened(exchange.slot, SlotEvent.FAILED)
 
     def stand_in(self, *, with_doubtful: bool) -> bool:
         """Adds a handoff for every unresponsive server that has none. Returns False if no request was sent.
@@ -103,7 +103,7 @@ class Replicas:
         if with_doubtful:
             self.resort()
         for exchange in self.active[:]:
-            if self._states[exchange.slot] is State.ASKED:
+            if self._states[exchange.slot] is SlotState.ASKED:
                 self._faults.silent(exchange.node)
                 node = next(self._handoffs, None)
                 if node is not None:
@@ -121,9 +121,9 @@ class Replicas:
         """Allows error-limited replicas as handoffs, and tries them for vacant slots. Returns True if one was
         reached."""
         self._handoffs, self._error_limited = chain(self._handoffs, self._error_limited), ()
-        return self.ask_further(sorted(self.in_states(State.VACANT)))
+        return self.ask_further(sorted(self.in_states(SlotState.VACANT)))
 
-    def spare_doubtful(self) -> None:
+    def skip_error_limited(self) -> None:
         """Excludes error-limited replicas from this write, even as a last resort."""
         self._error_limited = ()
 
@@ -141,22 +141,22 @@ class Replicas:
             self.unanswered.add(exchange.node)
             if reason:
                 self._faults.failed(exchange.node, PeerTimedOut(f"{reason} to {exchange.request.method}"))
-            self.happened(exchange.slot, Event.GIVEN_UP)
+            self.happened(exchange.slot, SlotEvent.GIVEN_UP)
             exchange.discard()
 
-    def tell(self, node: Node, request: BackendRequest, patience_s: float) -> None:
+    def tell(self, node: ReplicaLocation, request: BackendRequest, patience_s: float) -> None:
         """Sends one more request to a replica and ignores the result."""
         exchange = self._caller.start(node, request, use_replication=self._use_replication)
         if exchange.failure is None:
             wait_for_some([exchange], green.monotonic() + patience_s)
         exchange.discard()
 
-    def _dispatch(self, slot: int, node: Node | None = None) -> None:
+    def _dispatch(self, slot: int, node: ReplicaLocation | None = None) -> None:
         exchange = self._connect(slot, node)
         if exchange is not None:
             self._send(exchange)
 
-    def _connect(self, slot: int, node: Node | None) -> Exchange | None:
+    def _connect(self, slot: int, node: ReplicaLocation | None) -> BackendExchange | None:
         """Connects to the replica, or to the next handoff if `node` is None or unreachable."""
         while True:
             if node is None and slot < self.count:
@@ -167,12 +167,12 @@ class Replicas:
                 node, slot=slot, interim=self._interim, use_replication=self._use_replication
             )
             if exchange.failure is None:
-                self.happened(slot, Event.REACHED)
+                self.happened(slot, SlotEvent.REACHED)
                 return exchange
             self._faults.failed(node, exchange.failure)
             node = None
 
-    def _send(self, exchange: Exchange) -> None:
+    def _send(self, exchange: BackendExchange) -> None:
         exchange.send(self.requests[exchange.slot if exchange.slot < self.count else exchange.node.shares or 0])
         if exchange.failure is None:
             self.active.append(exchange)

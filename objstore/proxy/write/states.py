@@ -22,7 +22,7 @@ from objstore.consistency.write_quorum import WriteQuorum
 from objstore.http.status import HTTPStatus
 
 
-class State(Enum):
+class SlotState(Enum):
     """The state of one slot."""
 
     __hash__ = object.__hash__  # Members are singletons, and Enum's own hash is slow.
@@ -37,7 +37,7 @@ class State(Enum):
     LOST = "no server has the whole body"
 
 
-class Event(Enum):
+class SlotEvent(Enum):
     """An event of a server that is meant to fill a slot."""
 
     __hash__ = object.__hash__
@@ -54,26 +54,30 @@ class Event(Enum):
     """The proxy has stopped waiting for the server, which may still apply the write."""
 
 
-_RESPONDED = {Event.STORED: State.STORED, Event.DECLINED: State.DECLINED}
-_WITHOUT_BODY = {**_RESPONDED, Event.CONTINUED: State.READY, Event.BODY: State.LOST}
-TABLE: dict[State, dict[Event, State]] = {
-    State.VACANT: {**_WITHOUT_BODY, Event.REACHED: State.ASKED},
-    State.ASKED: {**_WITHOUT_BODY, Event.REACHED: State.SHARED, Event.FAILED: State.VACANT},
-    State.SHARED: {**_WITHOUT_BODY, Event.FAILED: State.VACANT},
-    State.READY: {Event.BODY: State.PINNED},
-    State.PINNED: {**_RESPONDED, Event.FAILED: State.LOST, Event.GIVEN_UP: State.LOST},
-    State.STORED: {},
-    State.DECLINED: {Event.STORED: State.STORED, Event.CONTINUED: State.READY, Event.REACHED: State.ASKED},
-    State.LOST: {},
+_RESPONDED = {SlotEvent.STORED: SlotState.STORED, SlotEvent.DECLINED: SlotState.DECLINED}
+_WITHOUT_BODY = {**_RESPONDED, SlotEvent.CONTINUED: SlotState.READY, SlotEvent.BODY: SlotState.LOST}
+TABLE: dict[SlotState, dict[SlotEvent, SlotState]] = {
+    SlotState.VACANT: {**_WITHOUT_BODY, SlotEvent.REACHED: SlotState.ASKED},
+    SlotState.ASKED: {**_WITHOUT_BODY, SlotEvent.REACHED: SlotState.SHARED, SlotEvent.FAILED: SlotState.VACANT},
+    SlotState.SHARED: {**_WITHOUT_BODY, SlotEvent.FAILED: SlotState.VACANT},
+    SlotState.READY: {SlotEvent.BODY: SlotState.PINNED},
+    SlotState.PINNED: {**_RESPONDED, SlotEvent.FAILED: SlotState.LOST, SlotEvent.GIVEN_UP: SlotState.LOST},
+    SlotState.STORED: {},
+    SlotState.DECLINED: {
+        SlotEvent.STORED: SlotState.STORED,
+        SlotEvent.CONTINUED: SlotState.READY,
+        SlotEvent.REACHED: SlotState.ASKED,
+    },
+    SlotState.LOST: {},
 }
 """Any other event leaves the state unchanged: it comes from one of two servers, and the other one fills the slot."""
-SERVED = (State.READY, State.STORED)
+SERVED = (SlotState.READY, SlotState.STORED)
 """The states in which the slot needs no other server."""
-WITH_NODE = tuple(state for state in State if state not in (State.VACANT, State.LOST))
+WITH_NODE = tuple(state for state in SlotState if state not in (SlotState.VACANT, SlotState.LOST))
 """The states in which a server has applied the write or may still do so, and then sends the rows of its request."""
 
 
-class Standing(Enum):
+class WriteProgress(Enum):
     """The progress of a write until every server has responded or timed out."""
 
     OPEN = "there is no quorum yet: unresponsive servers get a handoff and the full timeout"
@@ -82,23 +86,23 @@ class Standing(Enum):
     OVER = "no response is awaited"
 
 
-DECIDED = (Standing.DONE, Standing.REFUSED)
-LENDS = (Standing.OPEN, Standing.DONE)
+DECIDED = (WriteProgress.DONE, WriteProgress.REFUSED)
+USES_HANDOFFS = (WriteProgress.OPEN, WriteProgress.DONE)
 """The stages in which unresponsive servers get a handoff."""
 _REFUSALS = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
-def standing(quorum: WriteQuorum, awaited: Iterable[int]) -> Standing:
+def progress_of(quorum: WriteQuorum, awaited: Iterable[int]) -> WriteProgress:
     """Returns the progress of a write. `awaited` are the slots whose responses are outstanding and would count."""
     if quorum.has_success or quorum.counts_as_success:
-        return Standing.DONE
+        return WriteProgress.DONE
     awaited = list(awaited)
     if quorum.verdict() is None or quorum.can_succeed(awaited) or (awaited and quorum.needs_all):
-        return Standing.OPEN
-    return Standing.REFUSED
+        return WriteProgress.OPEN
+    return WriteProgress.REFUSED
 
 
-def standing_before_body(needed: int, ready: int, statuses: Collection[int]) -> Standing:
+def progress_before_body(needed: int, ready: int, statuses: Collection[int]) -> WriteProgress:
     """Returns the progress of a write whose body has not been sent.
 
     One server that has a newer object, or any object where none may exist, ends the write for all.
@@ -107,5 +111,5 @@ def standing_before_body(needed: int, ready: int, statuses: Collection[int]) -> 
     statuses: The final statuses of the servers that responded without it.
     """
     if not _REFUSALS.isdisjoint(statuses):
-        return Standing.OVER
-    return Standing.DONE if ready >= needed else Standing.OPEN
+        return WriteProgress.OVER
+    return WriteProgress.DONE if ready >= needed else WriteProgress.OPEN

@@ -18,7 +18,7 @@ from itertools import cycle
 
 from objstore.core.http.headers import title
 from objstore.peers.exchange import BackendRequest
-from objstore.wire.update_targets import FOOTERS, Target, decode, encode
+from objstore.wire.update_targets import FOOTERS, UpdateTarget, decode, encode
 
 
 def taken_over(
@@ -39,7 +39,7 @@ def taken_over(
             target for slot, request in enumerate(requests) if slot not in live for target in _targets(request, kind)
         ]
         unserved = [target for target in dict.fromkeys(lost) if target not in served]
-        shares: dict[int, list[Target]] = {}
+        shares: dict[int, list[UpdateTarget]] = {}
         for slot, target in zip(cycle(takers), unserved, strict=False):
             shares.setdefault(slot, []).append(target)
         for slot, share in shares.items():
@@ -68,5 +68,5 @@ _OF_THE_BODY = (
 _NOT_REPEATED = frozenset({"Transfer-Encoding", "Expect", "Etag", "If-None-Match", "Content-Length"})
 
 
-def _targets(request: BackendRequest, kind: str) -> tuple[Target, ...]:
+def _targets(request: BackendRequest, kind: str) -> tuple[UpdateTarget, ...]:
     return decode(kind, {name.lower(): value for name, value in request.headers}.get)

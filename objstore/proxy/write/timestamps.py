@@ -18,14 +18,14 @@ from objstore.core.http.headers import LATER
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
-from objstore.proxy.write.replicated_write import Write, WriteReply
+from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteReply
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED
 
 ATTEMPTS = 5
 """How many timestamps a write tries. Other clients may write the name continuously, so the last attempt stands."""
-SPREAD_TICKS = 10_000
+JITTER_TICKS = 10_000
 """The most by which a retry's timestamp exceeds the stored one when the clock is behind: 0.1 s."""
 
 
@@ -37,13 +37,13 @@ def timestamp_of(request: Request, clock: Clock) -> Timestamp:
     return clock.now() if request.header("x-timestamp") is None else request.timestamp()
 
 
-def dated(
-    request: Request, clock: Clock, stamp: Timestamp, write: Callable[[Timestamp], Write]
-) -> tuple[Timestamp, Write]:
+def write_with_retries(
+    request: Request, clock: Clock, stamp: Timestamp, write: Callable[[Timestamp], ReplicatedWrite]
+) -> tuple[Timestamp, ReplicatedWrite]:
     """Calls write() with this timestamp, and with later ones while it conflicts. Returns the last with its result."""
     written = write(stamp)
     for _ in range(ATTEMPTS - 1):
-        raised = later(request, stamp, written.replies, clock.now())
+        raised = retry_timestamp(request, stamp, written.replies, clock.now())
         if raised is None:
             break
         was_taken = written.quorum.is_strong and is_done_by_quorum(written, request.method)
@@ -54,7 +54,9 @@ def dated(
     return stamp, written
 
 
-def later(request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp) -> Timestamp | None:
+def retry_timestamp(
+    request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp
+) -> Timestamp | None:
     """Returns the timestamp for retrying a write that met a later one, or None if the write can stand.
 
     A write can stand if a majority accepted it and it met only writes made while it was in flight. It cannot if it met
@@ -71,12 +73,12 @@ def later(request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now
     return after(newest, now)
 
 
-def is_done_by_quorum(written: Write, method: str) -> bool:
+def is_done_by_quorum(written: ReplicatedWrite, method: str) -> bool:
     """Returns whether a quorum of in-sync primaries has applied the write without a conflict."""
     return len(done_by(written, method)) >= written.quorum.quorum
 
 
-def done_by(written: Write, method: str) -> list[WriteReply]:
+def done_by(written: ReplicatedWrite, method: str) -> list[WriteReply]:
     """Returns the responses of the in-sync primaries that have applied the write without a conflict."""
     done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
     return [reply for reply in done if not _conflict_of(reply).is_set()]
@@ -88,7 +90,7 @@ def after(newest: Timestamp, now: Timestamp) -> Timestamp:
     Of two bodies with one timestamp, each replica would keep the first to arrive, and the difference would never be
     detected.
     """
-    return now if newest < now else Timestamp(newest.ticks + randrange(1, SPREAD_TICKS))
+    return now if newest < now else Timestamp(newest.ticks + randrange(1, JITTER_TICKS))
 
 
 def _conflict_of(reply: WriteReply) -> Timestamp:

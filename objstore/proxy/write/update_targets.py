@@ -19,11 +19,11 @@ from collections.abc import Callable, Sequence
 
 from objstore.consistency.write_quorum import quorum_size
 from objstore.peers.exchange import BackendRequest
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.update_targets import encode, targets_of
 
 Headers = list[tuple[str, str]]
-Servers = Sequence[Node | None]
+Servers = Sequence[ReplicaLocation | None]
 """The replica that is to fill each slot of a write; None if no server is reachable."""
 RequestPlan = Callable[[Servers], Sequence[BackendRequest]]
 """Builds the request of every slot, once the servers are known."""
@@ -40,7 +40,7 @@ def serving(servers: Servers) -> list[int]:
     return found or list(range(len(servers)))
 
 
-def deal(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
+def assign_targets(nodes: Sequence[ReplicaLocation], servers: Servers) -> list[list[ReplicaLocation]]:
     """Returns the update targets of each slot.
 
     Every target is assigned once, to a server on its own node or else to the server with the fewest targets. Targets
@@ -48,10 +48,12 @@ def deal(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
     slot without a server also gets one. The source of a moving replica goes wherever its destination does.
     """
     if nodes and (source := nodes[-1]).shares is not None:
-        return [[*each, source] if nodes[source.shares] in each else each for each in deal(nodes[:-1], servers)]
+        return [
+            [*each, source] if nodes[source.shares] in each else each for each in assign_targets(nodes[:-1], servers)
+        ]
     slots = serving(servers)
     count = max(quorum_size(len(nodes)) + len(slots) - quorum_size(len(slots)), len(nodes))
-    assigned: list[list[Node]] = [[] for _ in servers]
+    assigned: list[list[ReplicaLocation]] = [[] for _ in servers]
     remote = []
     for node in nodes:
         local_slot = next((slot for slot in slots if not assigned[slot] and _is_colocated(servers[slot], node)), None)
@@ -67,14 +69,14 @@ def deal(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
     return assigned
 
 
-def deal_backwards(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
+def assign_targets_backwards(nodes: Sequence[ReplicaLocation], servers: Servers) -> list[list[ReplicaLocation]]:
     """Returns the expiry queue targets of each slot.
 
     They are assigned from the last server backwards, so that one server does not get both rows of an object. Each slot
     without a server also gets one.
     """
     slots = serving(servers)
-    assigned: list[list[Node]] = [[] for _ in servers]
+    assigned: list[list[ReplicaLocation]] = [[] for _ in servers]
     for position, node in enumerate(nodes):
         assigned[slots[-1 - position % len(slots)]].append(node)
     for slot in set(range(len(servers))).difference(slots):
@@ -82,11 +84,13 @@ def deal_backwards(nodes: Sequence[Node], servers: Servers) -> list[list[Node]]:
     return assigned
 
 
-def _is_colocated(server: Node | None, node: Node) -> bool:
+def _is_colocated(server: ReplicaLocation | None, node: ReplicaLocation) -> bool:
     """Returns whether both are on the same node."""
     return server is not None and server.device.machine == node.device.machine
 
 
-def target_headers(kind: str, partition: int, nodes: Sequence[Node], *, use_replication: bool = False) -> Headers:
+def target_headers(
+    kind: str, partition: int, nodes: Sequence[ReplicaLocation], *, use_replication: bool = False
+) -> Headers:
     """Returns the headers that name these update targets. kind is as in wire/update_targets.py."""
     return encode(kind, targets_of(nodes, partition, use_replication=use_replication))

@@ -23,13 +23,13 @@ from dataclasses import dataclass, field
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
-from objstore.peers.sinks import Piece, Sink, Sinks
-from objstore.proxy.nodes.order import Writing
-from objstore.proxy.write.replicated_write import Write
+from objstore.peers.sinks import Piece, UploadSink, UploadSinks
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.target_takeover import taken_over
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c, crc_text
-from objstore.wire.object_put import CRC_FOOTER, DATE_FOOTER, Offers, ending, opening
+from objstore.wire.object_put import CRC_FOOTER, TIMESTAMP_FOOTER, Offers, ending, opening
 
 BLOCK_BYTES = 1 << 20
 _FILL_S = 1.0
@@ -42,7 +42,7 @@ def new_boundary() -> str:
 
 
 @dataclass(slots=True)
-class Digest:
+class BodyDigest:
     """The size and checksums of the bytes relayed so far."""
 
     size: int = 0
@@ -60,19 +60,19 @@ class Digest:
         return self.md5.hexdigest()
 
 
-class Upload:
+class StreamedUpload:
     """One streamed upload. Call open(), relay() and finish(), and then abandon() whatever the outcome."""
 
-    def __init__(self, write: Write, boundary: str) -> None:
+    def __init__(self, write: ReplicatedWrite, boundary: str) -> None:
         """Takes a write whose requests have the headers of a Framing with this boundary."""
         self.write = write
-        self.digest = Digest()
+        self.digest = BodyDigest()
         self.is_open = False
         self._boundary = boundary
         self._timestamp_footer: dict[str, str] = {}
-        self._sinks: Sinks | None = None
+        self._sinks: UploadSinks | None = None
 
-    def open(self, whom: Writing, *, needs_footers: bool = False) -> bool:
+    def open(self, whom: WriteCandidates, *, needs_footers: bool = False) -> bool:
         """Returns True if a quorum is waiting for the body; otherwise `write` gives the reason.
 
         needs_footers: The footers given to finish() are essential, so servers that do not accept footers are not used.
@@ -110,7 +110,7 @@ class Upload:
             green.sleep(0)
         return False
 
-    def _end_of_body(self, sinks: Sinks, length: int | None) -> bool:
+    def _end_of_body(self, sinks: UploadSinks, length: int | None) -> bool:
         if length:
             if self.digest.size < length:
                 # The servers would treat the next bytes as the rest of the body.
@@ -118,13 +118,13 @@ class Upload:
             sinks.push_to_all((_CRLF,))
         return True
 
-    def _open_sinks(self) -> Sinks:
+    def _open_sinks(self) -> UploadSinks:
         sinks = []
         for exchange in self.write.begin_body():
             assert exchange.head is not None
-            sinks.append(Sink(exchange, Offers.of(exchange.head.headers)))
+            sinks.append(UploadSink(exchange, Offers.of(exchange.head.headers)))
         times = self.write.times
-        return Sinks(
+        return UploadSinks(
             sinks,
             self.write.quorum.quorum,
             times.lend_s,
@@ -141,7 +141,7 @@ class Upload:
         assert self._sinks is not None
         if not all(sink.offers.dates for sink in self._sinks.live):
             return False
-        self._timestamp_footer = {DATE_FOOTER: stamp.internal}
+        self._timestamp_footer = {TIMESTAMP_FOOTER: stamp.internal}
         replicas = self.write.replicas
         # The requests are resent if a server has to take over the rows of another.
         replicas.requests = [
@@ -191,7 +191,7 @@ def _chunk(data: bytes) -> bytes:
     return b"%x\r\n%b\r\n" % (len(data), data)
 
 
-def _ending(sink: Sink, plain: bytes, checked: bytes) -> Sequence[Piece]:
+def _ending(sink: UploadSink, plain: bytes, checked: bytes) -> Sequence[Piece]:
     """Returns the end of the body for this server: the last chunk, after one of two footer documents if it takes
     any."""
     if not sink.offers.footers:

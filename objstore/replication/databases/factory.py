@@ -6,17 +6,17 @@ import logging
 from collections.abc import Callable
 from typing import TypeVar
 
-from objstore.consistency.sync_state import Votes
-from objstore.daemon.context import Surroundings
+from objstore.consistency.sync_state import SyncStateStore
+from objstore.daemon.context import DaemonContext
 from objstore.db.database import Databases
-from objstore.db.kind import Kind
+from objstore.db.kind import DatabaseKind
 from objstore.http.client.api import ConnectionPool
 from objstore.peers.database_replication import DatabasePeers
-from objstore.replication.backfill import CatchingUp
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.replicator import DatabaseReplicator, Kindred, Options
-from objstore.replication.databases.rsync import Rsync
-from objstore.replication.databases.sender import Limits, Sender
+from objstore.replication.backfill import Backfill
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.replicator import DatabaseReplicationOptions, DatabaseReplicator, ReplicationHooks
+from objstore.replication.databases.rsync import DatabaseRsync
+from objstore.replication.databases.sender import DatabaseSender, RowLimits
 from objstore.replication.databases.settings import AccountReplicatorSettings, ContainerReplicatorSettings
 from objstore.replication.rsync_module import is_installed
 from objstore.ring.model import Ring
@@ -28,7 +28,7 @@ S = TypeVar("S", AccountReplicatorSettings, ContainerReplicatorSettings)
 
 
 def make_replicator(
-    surroundings: Surroundings[S], kind: Kind, kindred: Callable[[Callable[[], Ring]], Kindred]
+    surroundings: DaemonContext[S], kind: DatabaseKind, kindred: Callable[[Callable[[], Ring]], ReplicationHooks]
 ) -> DatabaseReplicator:
     """Builds a replicator. Raises RingFileError if there is no ring.
 
@@ -41,7 +41,9 @@ def make_replicator(
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
     ip, port = surroundings.address
     databases, clock = Databases(kind, logger), surroundings.clock
-    votes = Votes(surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age)
+    votes = SyncStateStore(
+        surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
+    )
     return DatabaseReplicator(
         name=surroundings.name,
         databases=databases,
@@ -49,26 +51,26 @@ def make_replicator(
         ring=lambda: reloading.current,
         addresses=local_addresses(ip),
         port=port,
-        sender=Sender(
+        sender=DatabaseSender(
             peers,
-            Files(peers, _rsync(settings, cluster_id(cluster.secrets))),
+            DatabaseFileSender(peers, _rsync(settings, cluster_id(cluster.secrets))),
             cluster.policies,
             surroundings.clock,
-            Limits(settings.per_diff, settings.max_diffs, growth_max=8),
+            RowLimits(settings.per_diff, settings.max_diffs, growth_max=8),
         ),
         kindred=kindred(lambda: reloading.current),
         clock=surroundings.clock,
         logger=logger,
-        options=Options(settings.reclaim_age, settings.handoffs_only, settings.handoff_delete),
+        options=DatabaseReplicationOptions(settings.reclaim_age, settings.handoffs_only, settings.handoff_delete),
         memory=settings.recon_directory,
-        catching_up=CatchingUp(votes, databases.fs, clock, peers.catch_up),
+        catching_up=Backfill(votes, databases.fs, clock, peers.catch_up),
     )
 
 
-def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings, cluster: str) -> Rsync | None:
+def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings, cluster: str) -> DatabaseRsync | None:
     if not settings.rsync_module or not is_installed():
         return None
-    return Rsync(
+    return DatabaseRsync(
         settings.rsync_module,
         settings.rsync_io_timeout,
         max(1, round(settings.conn_timeout)),

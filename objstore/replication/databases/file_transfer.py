@@ -20,9 +20,9 @@ from functools import partial
 from objstore.db.connection import Busy
 from objstore.db.database import Database
 from objstore.db.replication.outbound import snapshot
-from objstore.peers.database_replication import DatabasePeers, Done, Missing, Place
+from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
 from objstore.peers.failure import NodeFailure
-from objstore.replication.databases.rsync import Rsync
+from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.rsync_process import watching_peer
 
 PIECE_BYTES = 4 * 1024 * 1024
@@ -30,18 +30,25 @@ COPY_SUFFIX = ".tmp"
 
 
 @dataclass(frozen=True, slots=True)
-class Files:
+class DatabaseFileSender:
     """A sender of whole database files.
 
     rsync: None if rsync is not installed or no module is configured.
     """
 
     peers: DatabasePeers
-    rsync: Rsync | None = None
+    rsync: DatabaseRsync | None = None
 
     def send(
-        self, database: Database, path: str, sender_id: str, place: Place, *, is_merge: bool, is_far: bool = False
-    ) -> Done | Missing | NodeFailure:
+        self,
+        database: Database,
+        path: str,
+        sender_id: str,
+        place: DatabaseLocation,
+        *,
+        is_merge: bool,
+        is_far: bool = False,
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         """Sends the file at `path` to a peer.
 
         sender_id: The database's ID.
@@ -57,14 +64,14 @@ class Files:
             return NodeFailure(f"cannot take a snapshot of {path}: {error}")
         finally:
             database.shared.threads.release(location.device_path, partial(_remove, copy))
-        if not isinstance(response, Done):
+        if not isinstance(response, CallSucceeded):
             return response
         finish = self.peers.rsync_then_merge if is_merge else self.peers.complete_rsync
         return finish(place, sender_id, os.path.basename(path))
 
     def _transfer(
-        self, database: Database, copy: str, name: str, place: Place, is_far: bool
-    ) -> Done | Missing | NodeFailure:
+        self, database: Database, copy: str, name: str, place: DatabaseLocation, is_far: bool
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         run = database.shared.threads.run
         device = database.location.device_path
         if self.rsync is not None:
@@ -74,25 +81,27 @@ class Files:
             except ValueError as error:
                 problem = str(error)
             if not problem:
-                return Done()
+                return CallSucceeded()
             database.shared.logger.info(
                 "peer=%s hash=%s problem=%r: rsync failed, uploading over HTTP", place, place.hash, problem
             )
         return self._upload(lambda offset: run(device, _piece, copy, offset), name, place)
 
-    def _is_drive_unavailable(self, place: Place) -> bool:
+    def _is_drive_unavailable(self, place: DatabaseLocation) -> bool:
         """Sends a request for a database that does not exist, which takes no locks and gets 404 or 507."""
         response = self.peers.merge_syncs(replace(place, hash="0" * 32), [])
         return isinstance(response, NodeFailure) and response.is_unmounted
 
-    def _upload(self, piece: Callable[[int], bytes], name: str, place: Place) -> Done | Missing | NodeFailure:
+    def _upload(
+        self, piece: Callable[[int], bytes], name: str, place: DatabaseLocation
+    ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         offset = 0
         while data := piece(offset):
             response = self.peers.upload(place, name, offset, data)
-            if not isinstance(response, Done):
+            if not isinstance(response, CallSucceeded):
                 return response
             offset += len(data)
-        return Done()
+        return CallSucceeded()
 
 
 def _piece(path: str, offset: int) -> bytes:

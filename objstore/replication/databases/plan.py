@@ -20,7 +20,7 @@ MAX_DIFFS = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Side:
+class RowState:
     """A summary of one replica's rows.
 
     max_row: The highest ROWID that the replica has ever assigned, or -1.
@@ -52,7 +52,13 @@ Plan = InSync | SendRows | SendFile
 
 
 def plan(
-    local: Side, remote: Side, point: int, outgoing: int, *, per_diff: int = PER_DIFF, max_diffs: int = MAX_DIFFS
+    local: RowState,
+    remote: RowState,
+    point: int,
+    outgoing: int,
+    *,
+    per_diff: int = PER_DIFF,
+    max_diffs: int = MAX_DIFFS,
 ) -> Plan:
     """Returns the plan that gives the peer all local rows.
 
@@ -83,7 +89,7 @@ def may_send_rows(own: ShardRange | None, has_other_ranges: bool) -> bool:
     return own is None or not has_other_ranges or own.state not in MOVING_OUT
 
 
-class Fate(Enum):
+class PeerStatus(Enum):
     """The state of a peer's replica at the end of an exchange."""
 
     CONFIRMED = auto()
@@ -98,23 +104,23 @@ class Fate(Enum):
     """The peer did not respond, or its response was invalid."""
 
 
-def may_remove_handoff(fates: Sequence[Fate], primary_count: int, handoff_delete: int = 0) -> bool:
+def may_remove_handoff(fates: Sequence[PeerStatus], primary_count: int, handoff_delete: int = 0) -> bool:
     """Returns whether a database may be removed from a drive that is not one of its primaries.
 
     fates: The states of the primaries only, excluding handoffs.
     handoff_delete: The number of confirmations required, or 0 for all. An operator may lower it for a drive that is
     filling up.
     """
-    confirmed = sum(fate is Fate.CONFIRMED for fate in fates)
+    confirmed = sum(fate is PeerStatus.CONFIRMED for fate in fates)
     needed = min(handoff_delete, primary_count) or primary_count
     return primary_count > 0 and confirmed >= needed
 
 
-def may_reclaim(fates: Iterable[Fate], primary_count: int) -> bool:
+def may_reclaim(fates: Iterable[PeerStatus], primary_count: int) -> bool:
     """Returns whether a database that was deleted more than reclaim_age ago may be removed.
 
     Every other primary must have reported that it has the same rows or no longer has the database. `primary_count`
     excludes this drive.
     """
-    converged = [fate for fate in fates if fate in (Fate.CONFIRMED, Fate.ABSENT)]
+    converged = [fate for fate in fates if fate in (PeerStatus.CONFIRMED, PeerStatus.ABSENT)]
     return len(converged) >= primary_count

@@ -22,24 +22,24 @@ from objstore.db import on_disk
 from objstore.db.container import shards
 from objstore.db.database import Database
 from objstore.db.replication import outbound
-from objstore.dbserver.server import DatabaseNode, digest_of
+from objstore.dbserver.server import DatabaseServer, digest_of
 from objstore.http.client.api import ConnectionPool
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
-from objstore.peers.database_replication import DatabasePeers, Place
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.plan import Fate
-from objstore.replication.databases.sender import Sender
-from objstore.ring.model import Node
+from objstore.peers.database_replication import DatabaseLocation, DatabasePeers
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.plan import PeerStatus
+from objstore.replication.databases.sender import DatabaseSender
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
 from objstore.wire.consistency.times import DIGEST, LATEST, NO_DATABASE, SPREAD, TIMES, TO, devices_in
 from objstore.wire.container_change import CLOSED, is_closed
 
-PATIENCE_S = 5.0
+PEER_TIMEOUT_S = 5.0
 """The timeout for one response from another server. It is short because a client is waiting."""
 _CONNECT_S = 0.5
 _ROUNDS_MAX = 3
@@ -48,20 +48,20 @@ _log = logging.getLogger("objstore.replication")
 
 
 @dataclass(frozen=True, slots=True)
-class DatabaseLevels:
+class DatabaseRepairHandlers:
     """The handlers of TIMES, SPREAD and backfill requests.
 
     segments: The number of segments in the path of a database of this type.
     """
 
-    node: DatabaseNode
-    sender: Sender
+    node: DatabaseServer
+    sender: DatabaseSender
     segments: int
 
     @classmethod
-    def of(cls, node: DatabaseNode) -> DatabaseLevels:
-        peers = DatabasePeers(ConnectionPool(), conn_timeout_s=_CONNECT_S, node_timeout_s=PATIENCE_S)
-        sender = Sender(peers, Files(peers), node.policies, node.clock)
+    def of(cls, node: DatabaseServer) -> DatabaseRepairHandlers:
+        peers = DatabasePeers(ConnectionPool(), conn_timeout_s=_CONNECT_S, node_timeout_s=PEER_TIMEOUT_S)
+        sender = DatabaseSender(peers, DatabaseFileSender(peers), node.policies, node.clock)
         return cls(node, sender, 3 if node.databases.kind.server == "account" else 4)
 
     @property
@@ -102,13 +102,13 @@ class DatabaseLevels:
 
     def replicating(self, replicate: Handler) -> Handler:
         """Returns a REPLICATE handler that also serves backfill requests (wire/consistency/backfill.py)."""
-        return lambda request: self.catch_up(request) if backfill.is_question(request.header) else replicate(request)
+        return lambda request: self.catch_up(request) if backfill.is_request(request.header) else replicate(request)
 
     def catch_up(self, request: Request) -> Response:
         """Serves a backfill request. Raises BadRequest or DeviceUnavailable."""
         device_path = self.node.devices.path(request.backend_path(2, 2).device)
-        target, partitions = backfill.asked(request.header, request.body.read(backfill.BYTES_MAX + 1))
-        until_s = green.monotonic() + backfill.ANSWER_S
+        target, partitions = backfill.parse_request(request.header, request.body.read(backfill.BYTES_MAX + 1))
+        until_s = green.monotonic() + backfill.TIME_BUDGET_S
         check = partial(self.node.databases.threads.check, device_path)
         done = []
         for partition in partitions:
@@ -121,7 +121,7 @@ class DatabaseLevels:
                 break
         return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(done))
 
-    def _push_partition(self, node: Node, device_path: str, partition: int, until_s: float) -> bool:
+    def _push_partition(self, node: ReplicaLocation, device_path: str, partition: int, until_s: float) -> bool:
         """Pushes a partition's databases to a replica, and returns whether it now has all of them."""
         databases = self.node.databases
         found = databases.threads.run(
@@ -141,28 +141,38 @@ class DatabaseLevels:
                 return False
         return True
 
-    def _nodes(self, device_ids: Iterable[int]) -> Iterator[Node]:
+    def _nodes(self, device_ids: Iterable[int]) -> Iterator[ReplicaLocation]:
         devices = self.node.ring.current.devices
-        return (Node(device) for each in device_ids if each < len(devices) and (device := devices[each]) is not None)
+        return (
+            ReplicaLocation(device)
+            for each in device_ids
+            if each < len(devices) and (device := devices[each]) is not None
+        )
 
     def _push_database(
-        self, database: Database, state: outbound.LocalState, node: Node, partition: str, *, is_for_read: bool = False
+        self,
+        database: Database,
+        state: outbound.LocalState,
+        node: ReplicaLocation,
+        partition: str,
+        *,
+        is_for_read: bool = False,
     ) -> bool:
         """Pushes one database to a replica, and returns whether the replica has confirmed it.
 
         is_for_read: Whether the shard ranges suffice. A listing reads the remaining rows from a majority.
         """
-        place = Place(node, int(partition), database.location.hash)
+        place = DatabaseLocation(node, int(partition), database.location.hash)
         for _ in range(_ROUNDS_MAX):
             # The peer may have lost rows since the last push, so use its own sync point instead of ours.
             report = self.sender.send(database, state, place, is_handoff=True)
             if is_for_read and report.has_ranges_only:
                 return True
-            if report.fate is not Fate.BEHIND:
+            if report.fate is not PeerStatus.BEHIND:
                 break
-        if report.fate is not Fate.CONFIRMED:
+        if report.fate is not PeerStatus.CONFIRMED:
             _log.warning("hash=%s peer=%s problem=%r: push failed", place.hash, place, report.reason)
-        return report.fate is Fate.CONFIRMED
+        return report.fate is PeerStatus.CONFIRMED
 
     def _database(self, request: Request) -> tuple[Database, BackendPath]:
         path = request.backend_path(self.segments, self.segments)

@@ -25,7 +25,7 @@ from objstore.db.container import shards
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Database, Databases
 from objstore.db.location import ACCOUNTS
-from objstore.db.maintenance.check import arrived_problem
+from objstore.db.maintenance.check import received_file_problem
 from objstore.db.replication import inbound
 from objstore.db.replication.wire_rows import container_row_of, object_row_of, row_id_of
 from objstore.db.rows import merge_container_rows, merge_object_rows
@@ -37,13 +37,13 @@ from objstore.replication import in_sync_cache
 from objstore.replication.databases import upload
 from objstore.runtime.clock import Clock
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.runtime.concurrency.time_slice import each_of, json_of
+from objstore.runtime.concurrency.time_slice import yielding_json_loads, yielding_map
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.wire import shard_range
 from objstore.wire.replication import change_tokens
 from objstore.wire.replication import replicate_database as wire
-from objstore.wire.replication.replicate_database import Piece
+from objstore.wire.replication.replicate_database import FilePiece
 
 BODY_BYTES_MAX = 256 * 1024 * 1024
 """The limit for one REPLICATE body. A merge_items request of 8,000 rows with the longest names stays far below it."""
@@ -64,13 +64,13 @@ def replicate(
     secrets: Used to verify that a received file belongs to the account or container that its path stands for.
     reserve: The free space that uploads must leave.
     """
-    if change_tokens.is_question(request.header):
-        return in_sync_cache.answer(
+    if change_tokens.is_request(request.header):
+        return in_sync_cache.respond(
             request, partial(_stamps, databases, devices, clock, request.backend_path(2, 2).device)
         )
     device, partition, hash_hex = _path(request)
     device_path = devices.path(device)
-    if (piece := Piece.of(request.header)) is not None:
+    if (piece := FilePiece.of(request.header)) is not None:
         return upload.receive(databases, device_path, reserve, piece, request)
     name, arguments = _call(request)
     operation = _OPERATIONS.get(name)
@@ -94,7 +94,7 @@ def replicate(
     except NotFound:
         return _missing()
     if stamp is not None:
-        response.headers[change_tokens.STAMP] = stamp.hex()
+        response.headers[change_tokens.CHANGE_TOKEN] = stamp.hex()
     return response
 
 
@@ -102,7 +102,9 @@ def _stamps(
     databases: Databases, devices: Devices, clock: Clock, device: str, partitions: Sequence[int]
 ) -> list[bytes]:
     path = devices.path(device)
-    return databases.threads.read(path, on_disk.stamps, path, databases.kind.datadir, partitions, clock.now().seconds)
+    return databases.threads.read(
+        path, on_disk.change_tokens, path, databases.kind.datadir, partitions, clock.now().seconds
+    )
 
 
 def _sync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
@@ -110,7 +112,7 @@ def _sync(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     state = ContainerBroker(database).state().sharding if database.location.datadir != ACCOUNTS else ""
     datadir = database.location.datadir
     if database.read(lambda connection: inbound.is_behind(connection, datadir, remote)):
-        database.write(lambda connection: inbound.take_over(connection, datadir, remote, now.internal))
+        database.write(lambda connection: inbound.merge_remote_state(connection, datadir, remote, now.internal))
         _update_sync_link(database)
     reply = database.read(lambda connection: inbound.sync_reply(connection, datadir, remote.id, state))
     return Response(HTTPStatus.OK, {"content-type": "text/html; charset=UTF-8"}, json.dumps(reply).encode())
@@ -122,7 +124,7 @@ def _merge_items(database: Database, arguments: list[Any], now: Timestamp) -> Re
     is_account = database.location.datadir == ACCOUNTS
     point = max((wire.row_id(row_id_of(item)) for item in items if isinstance(item, dict)), default=-1)
     to_row: Callable[[Any], Any] = container_row_of if is_account else object_row_of
-    rows = each_of(to_row, items)
+    rows = yielding_map(to_row, items)
     merge: Callable[[Any, Any], None] = merge_container_rows if is_account else merge_object_rows
 
     def change(connection: Any) -> None:
@@ -184,7 +186,7 @@ def _get_shard_ranges(database: Database, arguments: list[Any], now: Timestamp) 
 def _update_sync_link(database: Database) -> None:
     """Updates the container sync link, because replication may have enabled or disabled container sync."""
     if database.location.datadir != ACCOUNTS:
-        ContainerBroker(database).settle_sync_link()
+        ContainerBroker(database).update_sync_link()
 
 
 _OPERATIONS: dict[str, Operation] = {
@@ -211,10 +213,10 @@ def _call(request: Request) -> tuple[str, list[Any]]:
     body = request.body.read(BODY_BYTES_MAX + 1)
     if len(body) > BODY_BYTES_MAX:
         raise BodyTooLarge(BODY_BYTES_MAX)
-    return wire.decode(body, json_of)
+    return wire.decode(body, yielding_json_loads)
 
 
-def _remote_state(arguments: list[Any]) -> wire.State:
+def _remote_state(arguments: list[Any]) -> wire.DatabaseState:
     fields = wire.fields_of(arguments)
     try:
         return wire.state_of(fields, meta.parse(fields.get("metadata")))
@@ -241,7 +243,7 @@ def _check_received(database: Database, arguments: list[Any], secrets: HashSecre
     location, fs = database.location, database.shared.fs
 
     def check() -> str:
-        problem = arrived_problem(path, secrets, location.hash)
+        problem = received_file_problem(path, secrets, location.hash)
         if problem:
             fs.unlink(path)
         return problem

@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import time
 
-from objstore.db.connection import connect, patiently
+from objstore.db.connection import connect, retry_while_busy
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.pending import records
@@ -32,9 +32,12 @@ def remove_unchanged(database: Database, fingerprint: tuple[object, ...]) -> boo
         files = location.files()
         if len(files) != 1 or records.size(location.pending_path):
             return False
-        connection = patiently(lambda: connect(files[0]), time.sleep)
+        connection = retry_while_busy(lambda: connect(files[0]), time.sleep)
         try:
-            if patiently(lambda: local_state(connection, location.datadir), time.sleep).fingerprint != fingerprint:
+            if (
+                retry_while_busy(lambda: local_state(connection, location.datadir), time.sleep).fingerprint
+                != fingerprint
+            ):
                 return False
         finally:
             connection.close()

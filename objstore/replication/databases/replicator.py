@@ -27,26 +27,26 @@ from itertools import islice
 from pathlib import Path
 from typing import Protocol
 
-from objstore.consistency.sync_state import WITHOUT_VOTE
-from objstore.core.change_tokens import UNSETTLED, is_same
+from objstore.consistency.sync_state import STALE_PARTITIONS
+from objstore.core.change_tokens import UNSTABLE, is_same
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NotFound
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db import on_disk
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
 from objstore.db.maintenance.reclaim import Cutoffs, reclaim
 from objstore.db.replication import outbound
 from objstore.db.replication.outbound import LocalState
-from objstore.peers.database_replication import Place
-from objstore.replication.backfill import CatchingUp, Lacking
-from objstore.replication.databases.plan import Fate, may_reclaim, may_remove_handoff
+from objstore.peers.database_replication import DatabaseLocation
+from objstore.replication.backfill import Backfill, StalePartitions
+from objstore.replication.databases.plan import PeerStatus, may_reclaim, may_remove_handoff
 from objstore.replication.databases.removal import remove_empty, remove_old_copies, remove_unchanged
-from objstore.replication.databases.sender import Report, Sender
-from objstore.replication.in_sync_cache import LIFE_S, Agreements
-from objstore.replication.scrub import Patrol
+from objstore.replication.databases.sender import DatabaseSender, SendResult
+from objstore.replication.in_sync_cache import LIFE_S, InSyncCache
+from objstore.replication.scrub import Scrubber
 from objstore.ring.local import is_named_here, local_devices
-from objstore.ring.model import Device, Node, Ring
+from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 
@@ -61,12 +61,12 @@ empty: Empty directories removed.
 """
 _CALLS_PER_DATABASE = 5
 """The number of system calls that the scrubber is charged for one database."""
-STAND_INS_MAX = 1
+HANDOFFS_MAX = 1
 """The number of handoffs that receive a database in one pass, in place of one primary whose drive is unavailable."""
 
 
 @dataclass(slots=True)
-class Together:
+class PartitionProgress:
     """The progress of one partition's databases in one pass.
 
     stamp: The partition's change token from before the first database was read.
@@ -76,15 +76,15 @@ class Together:
     is_equal: Whether all databases so far were identical on all replicas.
     """
 
-    agreements: Agreements
+    agreements: InSyncCache
     partition: int
     stamp: bytes
     left: int
     contents: bytes
-    others: dict[int, tuple[Node, bytes]] = field(default_factory=dict)
+    others: dict[int, tuple[ReplicaLocation, bytes]] = field(default_factory=dict)
     is_equal: bool = True
 
-    def add(self, stamps: Sequence[tuple[Node, bytes]] | None) -> None:
+    def add(self, stamps: Sequence[tuple[ReplicaLocation, bytes]] | None) -> None:
         """Records a finished database. `stamps` holds the peers' tokens, or is None unless all replicas were
         identical."""
         self.left -= 1
@@ -100,18 +100,18 @@ class Together:
 
 
 @dataclass(frozen=True, slots=True)
-class DatabaseJob(Job):
+class DatabaseJob(PassJob):
     """The replication of one database.
 
     together: None if this drive is not a primary of the database.
     """
 
     location: Location
-    together: Together | None = None
+    together: PartitionProgress | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class CompareJob(Job):
+class DatabaseTokenCheckJob(PassJob):
     """A check of change tokens with the peers.
 
     partitions: The partitions that are cached as in sync and have not changed locally.
@@ -124,24 +124,24 @@ class CompareJob(Job):
 
 
 @dataclass(frozen=True, slots=True)
-class CannotRead(Job):
+class UnreadableDatabasesJob(PassJob):
     """A job that reports an unavailable or unreadable drive."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class CatchUpJob(Job):
+class DatabaseBackfillJob(PassJob):
     """The backfill of a drive that may lack data that it has acknowledged."""
 
-    lacking: Lacking
+    lacking: StalePartitions
 
 
-ReplicateJob = DatabaseJob | CompareJob | CatchUpJob | CannotRead
+ReplicateJob = DatabaseJob | DatabaseTokenCheckJob | DatabaseBackfillJob | UnreadableDatabasesJob
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class DatabaseReplicationOptions:
     """The options of a database replicator.
 
     reclaim_age_s: The time for which deletions are remembered.
@@ -154,7 +154,7 @@ class Options:
     handoff_delete: int = 0
 
 
-class Kindred(Protocol):
+class ReplicationHooks(Protocol):
     """The steps of replication that depend on the database type."""
 
     def prepare(self, database: Database, state: LocalState) -> Sequence[Location]:
@@ -188,22 +188,22 @@ class DatabaseReplicator:
     ring: Callable[[], Ring]
     addresses: frozenset[str]
     port: int
-    sender: Sender
-    kindred: Kindred
+    sender: DatabaseSender
+    kindred: ReplicationHooks
     clock: Clock
     logger: logging.Logger
-    options: Options = field(default_factory=Options)
+    options: DatabaseReplicationOptions = field(default_factory=DatabaseReplicationOptions)
     memory: Path | None = None
-    catching_up: CatchingUp | None = None
-    _agreements: dict[str, Agreements] = field(default_factory=dict, init=False)
+    catching_up: Backfill | None = None
+    _agreements: dict[str, InSyncCache] = field(default_factory=dict, init=False)
     _cached_ring: Ring | None = field(default=None, init=False)
-    _patrol: Patrol[bool] = field(init=False)
-    _changed: deque[tuple[CompareJob, int]] = field(default_factory=deque, init=False)
+    _patrol: Scrubber[bool] = field(init=False)
+    _changed: deque[tuple[DatabaseTokenCheckJob, int]] = field(default_factory=deque, init=False)
 
     def __post_init__(self) -> None:
-        self._patrol = Patrol(self.clock.monotonic)
+        self._patrol = Scrubber(self.clock.monotonic)
 
-    def jobs(self, scope: Scope) -> Iterator[ReplicateJob]:
+    def jobs(self, scope: PassScope) -> Iterator[ReplicateJob]:
         ring, datadir = self.ring(), self.databases.kind.datadir
         self._changed.clear()
         if ring is not self._cached_ring:  # The new ring may name different replicas.
@@ -217,7 +217,7 @@ class DatabaseReplicator:
             except (OSError, DeviceUnavailable) as error:
                 # A directory that is neither in the ring nor a mount point is not a missing drive.
                 if is_named_here(ring, self.addresses, name) or not isinstance(error, DeviceUnavailable):
-                    yield CannotRead(f"{name}/{datadir}", name, str(error))
+                    yield UnreadableDatabasesJob(f"{name}/{datadir}", name, str(error))
 
     def _device_names(self, ring: Ring) -> list[str]:
         """Returns this node's drives: those in the ring, and those that have left it and whose databases must move.
@@ -230,18 +230,20 @@ class DatabaseReplicator:
         left = [name for name in self.devices.all_names() if not is_named_here(ring, self.addresses, name)]
         return sorted({*named, *left})
 
-    def further_jobs(self) -> Iterator[DatabaseJob | CannotRead]:
+    def further_jobs(self) -> Iterator[DatabaseJob | UnreadableDatabasesJob]:
         while self._changed:
             job, partition = self._changed.popleft()
             try:
                 self.databases.threads.check(job.path)
                 yield from self._in_partition(job.device, job.path, partition, self._agreements[job.device])
             except (OSError, DeviceUnavailable) as error:
-                yield CannotRead(f"{job.device}/{self.databases.kind.datadir}/{partition}", job.device, str(error))
+                yield UnreadableDatabasesJob(
+                    f"{job.device}/{self.databases.kind.datadir}/{partition}", job.device, str(error)
+                )
 
     def _jobs_of(
-        self, ring: Ring, device: str, path: str, scope: Scope
-    ) -> Iterator[DatabaseJob | CompareJob | CatchUpJob]:
+        self, ring: Ring, device: str, path: str, scope: PassScope
+    ) -> Iterator[DatabaseJob | DatabaseTokenCheckJob | DatabaseBackfillJob]:
         datadir, here = self.databases.kind.datadir, local_devices(ring, self.addresses, self.port).get(device)
         if here is not None:
             yield from self._backfill_jobs(ring, device, here.id)
@@ -261,11 +263,11 @@ class DatabaseReplicator:
             walk = self._patrol.walk(f"{path}/{datadir}", equal, self._scrub_check(path, agreements))
             suspects = {partition for partition, _ in walk}
             unchanged = tuple(partition for partition in equal if partition not in suspects)
-            yield CompareJob(f"{device}/{datadir}: unchanged", device, path, unchanged, tuple(suspects))
+            yield DatabaseTokenCheckJob(f"{device}/{datadir}: unchanged", device, path, unchanged, tuple(suspects))
         for partition in others:
             yield from self._in_partition(device, path, partition, agreements)
 
-    def _backfill_jobs(self, ring: Ring, device: str, own: int) -> Iterator[CatchUpJob]:
+    def _backfill_jobs(self, ring: Ring, device: str, own: int) -> Iterator[DatabaseBackfillJob]:
         if self.catching_up is None:
             return
         try:
@@ -274,12 +276,12 @@ class DatabaseReplicator:
             self.logger.warning("device=%r problem=%r: cannot store the sync state", device, str(error))
             return
         if lacking is not None:
-            yield CatchUpJob(f"{device}/{self.databases.kind.datadir}: backfill", device, lacking)
+            yield DatabaseBackfillJob(f"{device}/{self.databases.kind.datadir}: backfill", device, lacking)
 
-    def _cache_of(self, device: str, ring: Ring) -> Agreements:
+    def _cache_of(self, device: str, ring: Ring) -> InSyncCache:
         agreements = self._agreements.get(device)
         if agreements is None:
-            agreements = self._agreements[device] = Agreements(self.clock.monotonic, life_s=self._life_s())
+            agreements = self._agreements[device] = InSyncCache(self.clock.monotonic, life_s=self._life_s())
             if self.memory is not None:
                 agreements.load(self._cache_path(self.memory, device), ring.members)
         return agreements
@@ -288,19 +290,19 @@ class DatabaseReplicator:
         return directory / f"{self.name}-{device}.agreements"
 
     def _in_partition(
-        self, device: str, path: str, partition: int, agreements: Agreements | None
+        self, device: str, path: str, partition: int, agreements: InSyncCache | None
     ) -> Iterator[DatabaseJob]:
         """Yields a job for each database of a partition. `agreements` is None if this drive is not a primary."""
         (stamp,) = self._stamps(path, (partition,))
         locations = list(on_disk.locations(path, self.databases.kind.datadir, partition))
         together = None
         if agreements is not None:
-            together = Together(agreements, partition, stamp, len(locations), on_disk.contents(locations))
+            together = PartitionProgress(agreements, partition, stamp, len(locations), on_disk.contents(locations))
         for location in locations:
             key = f"{device}/{location.datadir}/{partition}/{location.hash}"
             yield DatabaseJob(key, device, location, together)
 
-    def _scrub_check(self, path: str, agreements: Agreements) -> Callable[[int, bool], tuple[bool, int]]:
+    def _scrub_check(self, path: str, agreements: InSyncCache) -> Callable[[int, bool], tuple[bool, int]]:
         """Returns the scrubber's check for a partition whose content has changed since its comparison, although its
         token has not."""
 
@@ -312,7 +314,7 @@ class DatabaseReplicator:
         return look
 
     def _stamps(self, path: str, partitions: Sequence[int]) -> list[bytes]:
-        return on_disk.stamps(path, self.databases.kind.datadir, partitions, self.clock.now().seconds)
+        return on_disk.change_tokens(path, self.databases.kind.datadir, partitions, self.clock.now().seconds)
 
     def _life_s(self) -> float:
         """Returns the lifetime of in-sync entries.
@@ -322,14 +324,14 @@ class DatabaseReplicator:
         return min(LIFE_S, self.options.reclaim_age_s / 7)
 
     def run(self, job: ReplicateJob) -> Counts:
-        if isinstance(job, CannotRead):
+        if isinstance(job, UnreadableDatabasesJob):
             self.logger.error("device=%s problem=%r: the drive's databases are not replicated", job.device, job.reason)
             return {FAILURES: 1}
-        if isinstance(job, CompareJob):
+        if isinstance(job, DatabaseTokenCheckJob):
             return self._compare(job)
-        if isinstance(job, CatchUpJob):
+        if isinstance(job, DatabaseBackfillJob):
             return self._backfill(job)
-        stamps: list[tuple[Node, bytes]] = []
+        stamps: list[tuple[ReplicaLocation, bytes]] = []
         counts = self.replicate(job.location, stamps)
         if job.together is not None:
             job.together.add(stamps if counts.get("equal") else None)
@@ -339,16 +341,16 @@ class DatabaseReplicator:
                 job.together.conclude(now)
         return counts
 
-    def _backfill(self, job: CatchUpJob) -> Counts:
+    def _backfill(self, job: DatabaseBackfillJob) -> Counts:
         assert self.catching_up is not None, "else there is no such job"
         try:
             run = partial(self.databases.threads.run, self.devices.path(job.device))
-            return {WITHOUT_VOTE: self.catching_up.catch_up(job.device, job.lacking, run)}
+            return {STALE_PARTITIONS: self.catching_up.catch_up(job.device, job.lacking, run)}
         except OSError as error:
             self.logger.warning("job=%r problem=%r: backfill failed", job.key, str(error))
-            return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
+            return {STALE_PARTITIONS: len(job.lacking.partitions), FAILURES: 1}
 
-    def _compare(self, job: CompareJob) -> Counts:
+    def _compare(self, job: DatabaseTokenCheckJob) -> Counts:
         """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
         found = self._agreements[job.device].compare(job.partitions, self.sender.peers.stamps)
         for failure in found.failures:
@@ -373,7 +375,7 @@ class DatabaseReplicator:
             "replication_stats": {**stats, **{name: counts.get(name, 0) for name in _STATS}},
         }
 
-    def replicate(self, location: Location, stamps: list[tuple[Node, bytes]] | None = None) -> Counts:
+    def replicate(self, location: Location, stamps: list[tuple[ReplicaLocation, bytes]] | None = None) -> Counts:
         """Replicates one database.
 
         stamps: Receives the tokens of the peers whose replicas are identical. If all are, the counter "equal" is
@@ -393,7 +395,7 @@ class DatabaseReplicator:
             counts[FAILURES] += 1
         return dict(counts)
 
-    def _replicate(self, database: Database, counts: Counter[str], stamps: list[tuple[Node, bytes]]) -> None:
+    def _replicate(self, database: Database, counts: Counter[str], stamps: list[tuple[ReplicaLocation, bytes]]) -> None:
         location = database.location
         before = self._reclaim_cutoff()
         self.databases.threads.run(location.device_path, remove_old_copies, self.databases.fs, location, before.seconds)
@@ -422,7 +424,7 @@ class DatabaseReplicator:
         state: LocalState,
         before: Timestamp,
         counts: Counter[str],
-        stamps: list[tuple[Node, bytes]],
+        stamps: list[tuple[ReplicaLocation, bytes]],
     ) -> None:
         """Sends the database to all other primaries, and then removes it if that is allowed."""
         ring, location = self.ring(), database.location
@@ -434,16 +436,16 @@ class DatabaseReplicator:
         handoffs = _others(ring.handoffs(partition), here) if is_primary and not is_reclaimable else iter(())
         statuses = []
         for node in others:
-            place = Place(node, partition, location.hash)
+            place = DatabaseLocation(node, partition, location.hash)
             is_far = here is not None and here.region != node.region
             report = self.sender.send(
                 database, state, place, is_handoff=not is_primary, may_create=not is_reclaimable, is_far=is_far
             )
             statuses.append(report.fate)
-            if report.stamp != UNSETTLED:
+            if report.stamp != UNSTABLE:
                 stamps.append((node, report.stamp))
             self._count(report, place, counts)
-            if report.fate is Fate.UNMOUNTED:
+            if report.fate is PeerStatus.UNMOUNTED:
                 self._send_to_handoff(database, state, handoffs, place, counts)
         counts["equal"] += is_primary and len(stamps) == len(others)
         is_reclaimed = is_reclaimable and may_reclaim(statuses, len(others))
@@ -453,18 +455,23 @@ class DatabaseReplicator:
             counts["remove"] += remove_unchanged(database, state.fingerprint)
 
     def _send_to_handoff(
-        self, database: Database, state: LocalState, handoffs: Iterator[Node], place: Place, counts: Counter[str]
+        self,
+        database: Database,
+        state: LocalState,
+        handoffs: Iterator[ReplicaLocation],
+        place: DatabaseLocation,
+        counts: Counter[str],
     ) -> None:
-        for node in islice(handoffs, STAND_INS_MAX):
+        for node in islice(handoffs, HANDOFFS_MAX):
             handoff = replace(place, node=node)
             self._count(self.sender.send(database, state, handoff), handoff, counts)
 
-    def _count(self, report: Report, place: Place, counts: Counter[str]) -> None:
+    def _count(self, report: SendResult, place: DatabaseLocation, counts: Counter[str]) -> None:
         counts["rows"] += report.rows
         counts["rsync"] += report.files
         counts["diff"] += bool(report.rows)
-        counts["no_change"] += report.fate is Fate.CONFIRMED and not report.rows
-        if report.fate in (Fate.FAILED, Fate.UNMOUNTED):
+        counts["no_change"] += report.fate is PeerStatus.CONFIRMED and not report.rows
+        if report.fate in (PeerStatus.FAILED, PeerStatus.UNMOUNTED):
             counts[FAILURES] += 1
             self.logger.warning("hash=%s peer=%s problem=%r: not replicated", place.hash, place, report.reason)
         else:
@@ -490,5 +497,5 @@ def _is_primary(ring: Ring, partition: int, device_id: int) -> bool:
     return any(node.id == device_id for node in ring.members(partition))
 
 
-def _others(nodes: Iterator[Node], here: Device | None) -> Iterator[Node]:
+def _others(nodes: Iterator[ReplicaLocation], here: Device | None) -> Iterator[ReplicaLocation]:
     return (node for node in nodes if here is None or node.id != here.id)

@@ -12,14 +12,14 @@ from dataclasses import dataclass
 
 from objstore.replication.rsync_module import PROGRAM, cluster_options, module_of
 from objstore.replication.rsync_process import CANCELLED, exit_code
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 
 _ERROR_BYTES_MAX = 500
 _GRACE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class Rsync:
+class DatabaseRsync:
     """The options of rsync for databases. Timeouts are whole seconds, as rsync requires.
 
     module: A template (replication/rsync_module.py).
@@ -33,7 +33,7 @@ class Rsync:
     is_compressed: bool = False
     cluster: str = ""
 
-    def command(self, source: str, node: Node, name: str, *, is_far: bool = False) -> list[str]:
+    def command(self, source: str, node: ReplicaLocation, name: str, *, is_far: bool = False) -> list[str]:
         """Returns the command. `is_far` means another region. Raises ValueError if the peer's module is invalid."""
         options = ["--quiet", "--no-motd", f"--timeout={self.timeout_s}", f"--contimeout={self.connect_timeout_s}"]
         options += ["--whole-file", "--times", *cluster_options(self.cluster)]

@@ -16,7 +16,7 @@ import os
 from dataclasses import dataclass
 from typing import Any
 
-from objstore.core.change_tokens import UNSETTLED
+from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import DomainError
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
@@ -26,10 +26,16 @@ from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound, outbound
 from objstore.db.replication.outbound import LocalState
 from objstore.db.sync_points import OUTGOING, raise_sync_points
-from objstore.peers.database_replication import DatabasePeers, Done, Missing, Place, Replica
+from objstore.peers.database_replication import (
+    CallSucceeded,
+    DatabaseLocation,
+    DatabaseMissing,
+    DatabasePeers,
+    SyncResponse,
+)
 from objstore.peers.failure import NodeFailure
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.plan import Fate, InSync, SendFile, SendRows, Side, may_send_rows, plan
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.plan import InSync, PeerStatus, RowState, SendFile, SendRows, may_send_rows, plan
 from objstore.runtime.clock import Clock
 from objstore.wire.request import of_policy
 
@@ -40,7 +46,7 @@ halved."""
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class RowLimits:
     """The limits on the rows sent to one peer.
 
     per_diff: The number of rows in one merge_items request.
@@ -58,7 +64,7 @@ class Limits:
 
 
 @dataclass(slots=True)
-class Report:
+class SendResult:
     """The result of an exchange with one peer.
 
     rows, files: The numbers sent.
@@ -67,32 +73,32 @@ class Report:
     has_ranges_only: Whether the peer is BEHIND only by rows that go to shards and are not sent to replicas.
     """
 
-    fate: Fate
+    fate: PeerStatus
     rows: int = 0
     files: int = 0
     reason: str = ""
-    stamp: bytes = UNSETTLED
+    stamp: bytes = UNSTABLE
     has_ranges_only: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Sender:
+class DatabaseSender:
     peers: DatabasePeers
-    files: Files
+    files: DatabaseFileSender
     policies: Policies
     clock: Clock
-    limits: Limits = Limits()
+    limits: RowLimits = RowLimits()
 
     def send(
         self,
         database: Database,
         state: LocalState,
-        place: Place,
+        place: DatabaseLocation,
         *,
         is_handoff: bool = False,
         may_create: bool = True,
         is_far: bool = False,
-    ) -> Report:
+    ) -> SendResult:
         """Brings the peer up to `state`, which the caller has just read from the database.
 
         is_handoff: Whether to ignore the outgoing sync point, and rely only on what the peer reports.
@@ -109,41 +115,45 @@ class Sender:
 class _Exchange:
     """One exchange of one database with one peer."""
 
-    sender: Sender
+    sender: DatabaseSender
     database: Database
     state: LocalState
-    place: Place
+    place: DatabaseLocation
     is_handoff: bool
     is_far: bool
     rows: int = 0
     files: int = 0
 
-    def run(self, may_create: bool) -> Report:
+    def run(self, may_create: bool) -> SendResult:
         response = self._sync()
-        if isinstance(response, Missing):
-            return self._create() if may_create else self._report(Fate.ABSENT)
+        if isinstance(response, DatabaseMissing):
+            return self._create() if may_create else self._report(PeerStatus.ABSENT)
         report = self._update_peer(response)
-        if isinstance(response, Replica) and report.fate is Fate.CONFIRMED and response.state.hash == self.state.hash:
+        if (
+            isinstance(response, SyncResponse)
+            and report.fate is PeerStatus.CONFIRMED
+            and response.state.hash == self.state.hash
+        ):
             report.stamp = response.stamp
         return report
 
-    def failed(self, reason: str, is_unmounted: bool = False) -> Report:
-        return Report(Fate.UNMOUNTED if is_unmounted else Fate.FAILED, self.rows, self.files, reason)
+    def failed(self, reason: str, is_unmounted: bool = False) -> SendResult:
+        return SendResult(PeerStatus.UNMOUNTED if is_unmounted else PeerStatus.FAILED, self.rows, self.files, reason)
 
-    def _report(self, fate: Fate) -> Report:
-        return Report(fate, self.rows, self.files)
+    def _report(self, fate: PeerStatus) -> SendResult:
+        return SendResult(fate, self.rows, self.files)
 
-    def _sync(self) -> Replica | Missing | NodeFailure:
+    def _sync(self) -> SyncResponse | DatabaseMissing | NodeFailure:
         is_container = self.database.location.datadir == CONTAINERS
         with_policy = is_container and len(self.sender.policies) > 1
         response = self.sender.peers.sync(self.place, self.state.sync_arguments(with_policy), self.state.names)
-        if isinstance(response, Replica) and is_container:
+        if isinstance(response, SyncResponse) and is_container:
             index = response.state.policy_index
             if index is None or self.sender.policies.by_index(index) is None:
                 return NodeFailure(f"the peer reports storage policy {index}, which this cluster does not have")
         return response
 
-    def _create(self) -> Report:
+    def _create(self) -> SendResult:
         """Creates the database on a peer that lacks it."""
         files = self.database.files()
         if not files:
@@ -155,8 +165,8 @@ class _Exchange:
                 lambda connection: outbound.local_state(connection, CONTAINERS).id, path=files[0], fresh=False
             )
         response = self._send_file(files[0], sender_id, is_merge=False)
-        if isinstance(response, Done):
-            return self._report(Fate.BEHIND)
+        if isinstance(response, CallSucceeded):
+            return self._report(PeerStatus.BEHIND)
         if isinstance(response, NodeFailure) and response.is_unmounted:
             return self.failed(response.reason, is_unmounted=True)
         made = self.sender.peers.put(self.place, "/" + "/".join(filter(None, self.state.names)), self._put_headers())
@@ -172,12 +182,14 @@ class _Exchange:
             headers.append(of_policy(self.state.policy_index))
         return headers
 
-    def _update_peer(self, response: Replica | Missing | NodeFailure, with_file: bool = True) -> Report:
+    def _update_peer(
+        self, response: SyncResponse | DatabaseMissing | NodeFailure, with_file: bool = True
+    ) -> SendResult:
         """Updates a peer that has the database, given its response to `sync`."""
         if isinstance(response, NodeFailure):
             return self.failed(response.reason, response.is_unmounted)
-        if isinstance(response, Missing):
-            return self._report(Fate.ABSENT)
+        if isinstance(response, DatabaseMissing):
+            return self._report(PeerStatus.ABSENT)
         self._merge_remote_state(response)
         if self.state.shard_max_row >= 0 or response.shard_max_row >= 0:
             problem = self._exchange_ranges(response)
@@ -187,18 +199,18 @@ class _Exchange:
                 # The rows go to the shards, so a replica is complete when it has the shard ranges.
                 has_rows = self.database.read(lambda connection: outbound.has_rows(connection, CONTAINERS), fresh=False)
                 is_converged = not has_rows and len(self.database.files()) == 1
-                report = self._report(Fate.CONFIRMED if is_converged else Fate.BEHIND)
+                report = self._report(PeerStatus.CONFIRMED if is_converged else PeerStatus.BEHIND)
                 report.has_ranges_only = not is_converged
                 return report
         return self._send(response, with_file)
 
-    def _merge_remote_state(self, response: Replica) -> None:
+    def _merge_remote_state(self, response: SyncResponse) -> None:
         database, datadir, remote = self.database, self.database.location.datadir, response.state
         if database.read(lambda connection: inbound.is_behind(connection, datadir, remote), fresh=False):
             now = self.sender.clock.now().internal
-            database.write(lambda connection: inbound.take_over(connection, datadir, remote, now))
+            database.write(lambda connection: inbound.merge_remote_state(connection, datadir, remote, now))
 
-    def _exchange_ranges(self, response: Replica) -> str:
+    def _exchange_ranges(self, response: SyncResponse) -> str:
         """Exchanges shard ranges in both directions. Returns the error, or ""."""
         peers, place = self.sender.peers, self.place
         if response.shard_max_row >= 0:
@@ -213,7 +225,7 @@ class _Exchange:
         if not ours:
             return ""
         reply = peers.merge_shard_ranges(place, ours, self.state.id)
-        return "" if isinstance(reply, Done) else getattr(reply, "reason", _REMOVED)
+        return "" if isinstance(reply, CallSucceeded) else getattr(reply, "reason", _REMOVED)
 
     def _has_rows_for_replicas(self) -> bool:
         return self.database.read(
@@ -221,30 +233,30 @@ class _Exchange:
             fresh=False,
         )
 
-    def _send(self, response: Replica, with_file: bool) -> Report:
+    def _send(self, response: SyncResponse, with_file: bool) -> SendResult:
         state, limits = self.state, self.sender.limits
-        ours, theirs = Side(state.max_row, state.hash), Side(response.state.max_row, response.state.hash)
+        ours, theirs = RowState(state.max_row, state.hash), RowState(response.state.max_row, response.state.hash)
         # The outgoing sync point is needed only if the rows differ.
         pushed = -1 if self.is_handoff or ours.hash == theirs.hash else self._pushed(response.state.id)
         todo = plan(ours, theirs, response.point, pushed, per_diff=limits.per_diff, max_diffs=limits.max_diffs)
         if isinstance(todo, InSync):
-            return self._report(Fate.CONFIRMED)
+            return self._report(PeerStatus.CONFIRMED)
         if isinstance(todo, SendFile):
             current = self.database.current()
             if with_file and current is not None:
                 sent = self._send_file(current, state.id, is_merge=True)
-                if isinstance(sent, Done):
-                    return self._report(Fate.BEHIND)
+                if isinstance(sent, CallSucceeded):
+                    return self._report(PeerStatus.BEHIND)
             after = max(response.point, pushed)
             todo = SendRows(after if after <= state.max_row else -1, limits.per_diff * limits.max_diffs)
         return self._send_rows(response, todo)
 
-    def _send_rows(self, response: Replica, todo: SendRows) -> Report:
+    def _send_rows(self, response: SyncResponse, todo: SendRows) -> SendResult:
         peers, clock, least = self.sender.peers, self.sender.clock, self.sender.limits.per_diff
         after, sent, batch_rows = todo.after, 0, least
         while after < self.state.max_row:
             if sent >= todo.count_max:
-                return self._report(Fate.BEHIND)
+                return self._report(PeerStatus.BEHIND)
             rows = self._rows_after(after, min(batch_rows, todo.count_max - sent))
             if not rows:
                 break
@@ -255,17 +267,17 @@ class _Exchange:
                 batch_rows = min(batch_rows * 2, least * self.sender.limits.growth_max)
             else:
                 batch_rows = max(batch_rows // 2, least)
-            if not isinstance(reply, Done):
+            if not isinstance(reply, CallSucceeded):
                 return self.failed(getattr(reply, "reason", _REMOVED))
             after, sent, self.rows = rows[-1]["ROWID"], sent + len(rows), self.rows + len(rows)
         points = [{"remote_id": remote_id, "sync_point": point} for remote_id, point in self.state.followed]
         reply = peers.merge_syncs(self.place, points)
-        if not isinstance(reply, Done):
+        if not isinstance(reply, CallSucceeded):
             return self.failed(getattr(reply, "reason", _REMOVED))
         self.database.write(
             lambda connection: raise_sync_points(connection, [(response.state.id, self.state.max_row)], OUTGOING)
         )
-        return self._report(Fate.CONFIRMED)
+        return self._report(PeerStatus.CONFIRMED)
 
     def _pushed(self, remote_id: str) -> int:
         return self.database.read(lambda connection: outbound.pushed(connection, remote_id), fresh=False)
@@ -276,11 +288,11 @@ class _Exchange:
             lambda connection: outbound.rows_after(connection, datadir, row_id, count), fresh=False
         )
 
-    def _send_file(self, path: str, sender_id: str, *, is_merge: bool) -> Done | Missing | NodeFailure:
+    def _send_file(self, path: str, sender_id: str, *, is_merge: bool) -> CallSucceeded | DatabaseMissing | NodeFailure:
         response = self.sender.files.send(
             self.database, path, sender_id, self.place, is_merge=is_merge, is_far=self.is_far
         )
-        if isinstance(response, Done):
+        if isinstance(response, CallSucceeded):
             self.files += 1
         else:
             reason = response.reason if isinstance(response, NodeFailure) else "the peer did not install the file"

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, boolean, decimal, number, setting
+from objstore.config.settings import SettingType, boolean, decimal, number, setting
 from objstore.daemon.settings import DaemonSettings, Rate
 from objstore.replication.rsync_module import checked_module
 
@@ -19,8 +19,10 @@ def _handoff_delete(value: str) -> int:
     return count
 
 
-module = Kind(lambda value: checked_module(value) if value else "", "HOST::MODULE of an rsync daemon, or nothing")
-handoff_delete = Kind(_handoff_delete, "auto, or a whole number")
+module = SettingType(
+    lambda value: checked_module(value) if value else "", "HOST::MODULE of an rsync daemon, or nothing"
+)
+handoff_delete = SettingType(_handoff_delete, "auto, or a whole number")
 
 
 @dataclass(frozen=True)

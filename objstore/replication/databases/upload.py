@@ -20,12 +20,12 @@ from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.runtime.disk.devices import Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.replication.replicate_database import Piece
+from objstore.wire.replication.replicate_database import FilePiece
 
 PIECE_BYTES_MAX = 64 * 1024 * 1024
 
 
-def receive(databases: Databases, device_path: str, reserve: Reserve, piece: Piece, request: Request) -> Response:
+def receive(databases: Databases, device_path: str, reserve: Reserve, piece: FilePiece, request: Request) -> Response:
     """Stores one piece. Raises BadRequest, BodyTooLarge, DeviceUnavailable or InsufficientStorage."""
     data = request.body.read(PIECE_BYTES_MAX + 1)
     if len(data) > PIECE_BYTES_MAX:

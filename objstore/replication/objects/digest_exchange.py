@@ -10,37 +10,44 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from objstore.core.errors import DomainError
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import Engine
-from objstore.storage.files.partitions import PartitionPlaces
-from objstore.wire.replication.summaries import Summary
+from objstore.storage.files.partitions import PartitionDirectories
+from objstore.wire.replication.summaries import PartitionSummary
 
-PATIENCE_S = 2.0
+TIME_BUDGET_S = 2.0
 """The time after which no further partition is summarised. Uncached partitions could otherwise exceed the caller's
 timeout."""
 
 
-class Alike(NamedTuple):
+class MatchingPartition(NamedTuple):
     """The change tokens of a partition whose replicas all match."""
 
     own: bytes
-    others: Sequence[tuple[Node, bytes]]
+    others: Sequence[tuple[ReplicaLocation, bytes]]
 
 
 def summarise(
-    engine: Engine, places: PartitionPlaces, clock: Clock, device: str, policy_index: int, partitions: Sequence[int]
-) -> dict[int, Summary]:
+    engine: Engine,
+    places: PartitionDirectories,
+    clock: Clock,
+    device: str,
+    policy_index: int,
+    partitions: Sequence[int],
+) -> dict[int, PartitionSummary]:
     """Returns the summaries of the leading partitions, up to the time budget or the first unreadable one.
 
     Blocks, so it must run in a native thread.
     """
     found = {}
-    until_s = clock.monotonic() + PATIENCE_S
+    until_s = clock.monotonic() + TIME_BUDGET_S
     try:
         stamps = places.stamps(device, policy_index, partitions, clock.now().seconds)
         for partition, stamp in zip(partitions, stamps, strict=True):
-            found[partition] = Summary.of(stamp, engine.hashes(device, policy_index, str(partition), relist=True))
+            found[partition] = PartitionSummary.of(
+                stamp, engine.hashes(device, policy_index, str(partition), relist=True)
+            )
             if clock.monotonic() > until_s:
                 break
     except (DomainError, OSError):
@@ -48,17 +55,17 @@ def summarise(
     return found
 
 
-def survey(
-    own: Mapping[int, Summary],
-    peers: Mapping[int, Sequence[Node]],
-    ask: Callable[[Node, Sequence[int]], Mapping[int, Summary]],
-) -> dict[int, Alike]:
+def matching_partitions(
+    own: Mapping[int, PartitionSummary],
+    peers: Mapping[int, Sequence[ReplicaLocation]],
+    ask: Callable[[ReplicaLocation, Sequence[int]], Mapping[int, PartitionSummary]],
+) -> dict[int, MatchingPartition]:
     """Returns the partitions whose digests match on all peers.
 
     own, peers: The local summaries and the other primaries, by partition.
     ask: Requests summaries from a peer, which may return only some of them.
     """
-    shared: dict[int, tuple[Node, list[int]]] = {}
+    shared: dict[int, tuple[ReplicaLocation, list[int]]] = {}
     for partition in own:
         for node in peers[partition]:
             shared.setdefault(node.id, (node, []))[1].append(partition)
@@ -68,5 +75,5 @@ def survey(
         others = [(node, received[node.id].get(partition)) for node in peers[partition]]
         stamps = [(node, other.stamp) for node, other in others if other and other.digest == summary.digest]
         if len(stamps) == len(others):
-            matching[partition] = Alike(summary.stamp, stamps)
+            matching[partition] = MatchingPartition(summary.stamp, stamps)
     return matching

@@ -7,13 +7,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from objstore.core.hashing import HashSecrets
-from objstore.daemon.pace import Pace
-from objstore.replication.objects.ssync_sender import BLOCK_BYTES, Subject
+from objstore.daemon.pace import Pacer
+from objstore.replication.objects.ssync_sender import BLOCK_BYTES, SsyncPartition
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engine
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.reader import DamagedObject
 from objstore.storage.files.replica import OpenReplica, open_replica
 
@@ -23,7 +23,7 @@ SMALL_BODY_BYTES = 1 << 16
 SLOWEST_READ_BYTES = 4096
 
 
-class Throttle:
+class BandwidthLimit:
     """A limit on the KiB per second of one session.
 
     It shortens reads, so that a low limit does not cause pauses long enough for the peer to time out. `sleep` must be
@@ -31,7 +31,7 @@ class Throttle:
     """
 
     def __init__(self, kb_s: int, clock: Clock, sleep: Callable[[float], object]) -> None:
-        self._pace = Pace(kb_s << 10)
+        self._pace = Pacer(kb_s << 10)
         self._most = max(SLOWEST_READ_BYTES, kb_s << 9)
         self._clock = clock
         self._sleep = sleep
@@ -46,19 +46,19 @@ class Throttle:
 
 
 @dataclass(frozen=True, slots=True)
-class DeviceSource:
+class DriveSource:
     """An SsyncSource for a local drive.
 
     throttle: The bandwidth limit, or None.
     """
 
     engine: Engine
-    places: PartitionPlaces
+    places: PartitionDirectories
     secrets: HashSecrets
     threads: DeviceThreads
     device: str
-    subject: Subject
-    throttle: Throttle | None = None
+    subject: SsyncPartition
+    throttle: BandwidthLimit | None = None
     _blocks: list[memoryview] = field(default_factory=list)
     """At most one buffer, allocated on first use. Fresh memory for each read would cost more than the read."""
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from objstore.ring.model import Node
-from objstore.storage.files.replica import Replica
+from objstore.ring.model import ReplicaLocation
+from objstore.storage.files.replica import ObjectReplica
 
 BATCH_OBJECTS = 10_000
 """The number of a partition's objects that are processed together. It bounds the memory of a pass."""
@@ -28,7 +28,7 @@ and 2.6 to 3.3 s for 0.7 GB by ssync.
 
 
 @dataclass(frozen=True, slots=True)
-class Role:
+class PartitionRole:
     """A drive's role for a partition.
 
     is_handoff: Whether the ring does not name this drive for the partition.
@@ -36,13 +36,13 @@ class Role:
     """
 
     is_handoff: bool
-    peers: tuple[Node, ...]
+    peers: tuple[ReplicaLocation, ...]
 
 
-def role_of(primaries: Sequence[Node], is_here: Callable[[Node], bool]) -> Role:
+def role_of(primaries: Sequence[ReplicaLocation], is_here: Callable[[ReplicaLocation], bool]) -> PartitionRole:
     """Returns the role of the drive for which `is_here` is true."""
     peers = tuple(node for node in primaries if not is_here(node))
-    return Role(len(peers) == len(primaries), peers)
+    return PartitionRole(len(peers) == len(primaries), peers)
 
 
 def differing(local: Mapping[str, str], remote: Mapping[str, str]) -> tuple[str, ...]:
@@ -59,21 +59,23 @@ def confirmations_needed(primary_count: int, handoff_delete: int) -> int:
 
 
 def removable(
-    replicas: Iterable[Replica], confirmed: Sequence[Collection[str]], needed: int
-) -> dict[str, list[Replica]]:
+    replicas: Iterable[ObjectReplica], confirmed: Sequence[Collection[str]], needed: int
+) -> dict[str, list[ObjectReplica]]:
     """Returns the objects that may be removed, by suffix. `confirmed` holds the hashes that each primary has
     confirmed."""
     assert needed > 0, "nothing is removed without a confirmation"
-    found: dict[str, list[Replica]] = {}
+    found: dict[str, list[ObjectReplica]] = {}
     for replica in replicas:
         if sum(replica.hash_hex in hashes for hashes in confirmed) >= needed:
             found.setdefault(replica.hash_hex[-3:], []).append(replica)
     return found
 
 
-def batches(by_suffix: Iterable[tuple[str, list[Replica]]], most: int = BATCH_OBJECTS) -> Iterator[list[Replica]]:
+def batches(
+    by_suffix: Iterable[tuple[str, list[ObjectReplica]]], most: int = BATCH_OBJECTS
+) -> Iterator[list[ObjectReplica]]:
     """Lazily yields batches of whole suffixes, each with at least `most` objects except the last. No batch is empty."""
-    gathered: list[Replica] = []
+    gathered: list[ObjectReplica] = []
     for _, replicas in by_suffix:
         gathered += replicas
         if len(gathered) >= most:

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from objstore.core.policy import policy_directory
 from objstore.replication.rsync_module import PROGRAM, REFUSAL, cluster_options, module_of
 from objstore.replication.rsync_process import CANCELLED, exit_code
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.devices import is_safe_name
 from objstore.storage.files.hashes import is_suffix
 from objstore.storage.files.partitions import is_partition
@@ -37,7 +37,7 @@ _VANISHED = 24
 
 
 @dataclass(frozen=True, slots=True)
-class Pushed:
+class RsyncResult:
     """The result of an rsync run.
 
     file_count: The number of files sent.
@@ -72,7 +72,7 @@ class RsyncPush:
     cluster: str = ""
 
     def command(
-        self, node: Node, policy_index: int, partition: str, suffixes: Sequence[str], *, is_far: bool = False
+        self, node: ReplicaLocation, policy_index: int, partition: str, suffixes: Sequence[str], *, is_far: bool = False
     ) -> list[str]:
         """Returns the command to run in the partition's directory. `is_far` means another region. Raises ValueError."""
         if not is_safe_name(node.name) or not is_partition(partition) or not all(map(is_suffix, suffixes)):
@@ -87,7 +87,7 @@ class RsyncPush:
         target = f"{module_of(self.module, node)}/{node.name}/{directory}/{partition}"
         return [PROGRAM, *options, "--", *sorted(suffixes), target]
 
-    def run(self, command: list[str], partition_path: str, cancelled: threading.Event | None = None) -> Pushed:
+    def run(self, command: list[str], partition_path: str, cancelled: threading.Event | None = None) -> RsyncResult:
         """Runs a command until it ends or `cancelled` is set. Blocks, so it must run in a native thread.
 
         Errors of rsync and of the peer are returned, never raised.
@@ -99,20 +99,22 @@ class RsyncPush:
                     command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, cwd=partition_path
                 )
             except OSError as error:
-                return Pushed(failure=f"{PROGRAM} cannot be run: {error}", has_no_daemon=True)
+                return RsyncResult(failure=f"{PROGRAM} cannot be run: {error}", has_no_daemon=True)
             code = exit_code(child, self.timeout_s, cancelled)
             if code is None and cancelled is not None and cancelled.is_set():
-                return Pushed(failure=CANCELLED)
+                return RsyncResult(failure=CANCELLED)
             if code is None:
-                return Pushed(failure=f"rsync did not finish within {self.timeout_s:g} s (rsync_timeout)")
+                return RsyncResult(failure=f"rsync did not finish within {self.timeout_s:g} s (rsync_timeout)")
             output.seek(0)
             lines = output.read(_OUTPUT_BYTES_MAX).decode("utf-8", "replace").splitlines()
         sent = sum(line.startswith("<f") for line in lines)
         if code in (0, _VANISHED):
-            return Pushed(sent)
+            return RsyncResult(sent)
         if refusal := next((line for line in lines if REFUSAL in line), None):
             # ssync checks the identity again, and works if only the rsync port belongs to another cluster.
-            return Pushed(sent, refusal[:300], has_no_daemon=True)
+            return RsyncResult(sent, refusal[:300], has_no_daemon=True)
         message = "; ".join(line for line in lines if line and not line.startswith(("<f", "cd", ".d")))
         is_busy = code in _NO_DAEMON and any(line.startswith(_BUSY) for line in lines)
-        return Pushed(sent, f"rsync ended with {code}: {message[:300]}", code in _NO_DAEMON and not is_busy, is_busy)
+        return RsyncResult(
+            sent, f"rsync ended with {code}: {message[:300]}", code in _NO_DAEMON and not is_busy, is_busy
+        )

@@ -13,21 +13,21 @@ from typing import Protocol
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.http.client.api import BadResponse, PeerError
-from objstore.peers.duplex import Dialogue, open_dialogue
-from objstore.peers.exchange import Caller
+from objstore.peers.duplex import DuplexRequest, open_duplex
+from objstore.peers.exchange import BackendCaller
 from objstore.peers.failure import NodeFailure
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import EMPTY, crc32c, parse_crc
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER
-from objstore.storage.files.replica import OpenReplica, Replica
+from objstore.storage.files.replica import ObjectReplica, OpenReplica
 from objstore.wire.replication import ssync
-from objstore.wire.replication.ssync import BadLine, Offer, Purpose, Wanted, encode_head
+from objstore.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts, encode_head
 from objstore.wire.request import of_policy
 
 BLOCK_BYTES = 1 << 20
 
 
-class Source(Protocol):
+class SsyncSource(Protocol):
     """The files of the partition that is being sent. All methods yield to other green threads while they wait."""
 
     def open(self, hash_hex: str) -> OpenReplica | None:
@@ -44,7 +44,7 @@ class Source(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class SsyncPartition:
     """The partition that a session covers."""
 
     policy_index: int
@@ -52,7 +52,7 @@ class Subject:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class SsyncResult:
     """The result of a session.
 
     in_sync: The hashes of the offered objects that the peer did not request, because it has the same or a newer
@@ -67,33 +67,33 @@ class Outcome:
     failure: NodeFailure | None = None
 
 
-class DamagedOnTheWay(Exception):
+class CorruptBody(Exception):
     """The body does not match its metadata."""
 
 
 @dataclass(frozen=True, slots=True)
-class InBandSender:
+class SsyncSender:
     """A client for ssync sessions.
 
     timeout_s: The timeout of each wait for the peer.
     confirm_timeout_s: The timeout in confirming sessions, in which the peer opens and syncs files before it responds.
     """
 
-    caller: Caller
+    caller: BackendCaller
     timeout_s: float
     confirm_timeout_s: float
 
     def synchronise(
         self,
-        node: Node,
-        subject: Subject,
-        replicas: Sequence[Replica],
-        source: Source,
+        node: ReplicaLocation,
+        subject: SsyncPartition,
+        replicas: Sequence[ObjectReplica],
+        source: SsyncSource,
         *,
         is_confirming: bool = False,
         is_urgent: bool = False,
         sends: bool = True,
-    ) -> Outcome:
+    ) -> SsyncResult:
         """Offers objects to a peer, and sends those that it requests. Errors of the peer are returned, never raised.
 
         is_confirming, is_urgent: See wire.ssync.Purpose.
@@ -105,18 +105,20 @@ class InBandSender:
         ]
         try:
             timeout_s = self.confirm_timeout_s if is_confirming else self.timeout_s
-            found = open_dialogue(self.caller, node, ssync.METHOD, f"/{subject.partition}", headers, timeout_s)
+            found = open_duplex(self.caller, node, ssync.METHOD, f"/{subject.partition}", headers, timeout_s)
         except PeerError as error:
-            return Outcome(failure=NodeFailure.of_error(node, error))
+            return SsyncResult(failure=NodeFailure.of_error(node, error))
         if isinstance(found, NodeFailure):
-            return Outcome(failure=found)
+            return SsyncResult(failure=found)
         try:
             return _run_session(node, found, replicas, source if sends else None)
         finally:
             found.close()
 
 
-def _run_session(node: Node, session: Dialogue, replicas: Sequence[Replica], source: Source | None) -> Outcome:
+def _run_session(
+    node: ReplicaLocation, session: DuplexRequest, replicas: Sequence[ObjectReplica], source: SsyncSource | None
+) -> SsyncResult:
     in_sync: frozenset[str] = frozenset()
     sent = 0
     try:
@@ -131,33 +133,33 @@ def _run_session(node: Node, session: Dialogue, replicas: Sequence[Replica], sou
         _expect(session, ssync.UPDATES_END)
         session.end()
     except BadLine as error:
-        return Outcome(failure=NodeFailure.of_lie(node, str(error)))
-    except (PeerError, OSError, DeviceUnavailable, DamagedOnTheWay, ssync.LineBreak) as error:
-        return Outcome(in_sync, sent, session.sent, NodeFailure.of_error(node, error))
-    return Outcome(in_sync, sent, session.sent)
+        return SsyncResult(failure=NodeFailure.of_lie(node, str(error)))
+    except (PeerError, OSError, DeviceUnavailable, CorruptBody, ssync.LineBreak) as error:
+        return SsyncResult(in_sync, sent, session.sent, NodeFailure.of_error(node, error))
+    return SsyncResult(in_sync, sent, session.sent)
 
 
-def _offer(session: Dialogue, replicas: Sequence[Replica]) -> Mapping[str, Wanted]:
+def _offer(session: DuplexRequest, replicas: Sequence[ObjectReplica]) -> Mapping[str, WantedParts]:
     """Offers objects, and returns the peer's requests by hash. Raises BadLine or PeerError."""
     offered = {replica.hash_hex for replica in replicas}
     offers = [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
     session.send(ssync.encode(ssync.MISSING_START, *offers, ssync.MISSING_END))
     _expect(session, ssync.MISSING_START)
-    wanted: dict[str, Wanted] = {}
+    wanted: dict[str, WantedParts] = {}
     empty_lines = 0
     while (line := session.read_line()) != ssync.MISSING_END:
         if not line and empty_lines == 0:
             empty_lines = 1  # Some servers send an empty line if they request nothing.
             continue
         _check_error(line)
-        each = Wanted.parse(line)
+        each = WantedParts.parse(line)
         if each.hash_hex not in offered or each.hash_hex in wanted:
             raise BadLine(f"the peer requested {each.hash_hex}, which was not offered or was already requested")
         wanted[each.hash_hex] = each
     return wanted
 
 
-def _send(session: Dialogue, wanted: Wanted, source: Source) -> int:
+def _send(session: DuplexRequest, wanted: WantedParts, source: SsyncSource) -> int:
     """Sends the current version of one object. Returns 1, or 0 if the object no longer exists."""
     opened = source.open(wanted.hash_hex)
     if opened is None:
@@ -178,7 +180,7 @@ def _send(session: Dialogue, wanted: Wanted, source: Source) -> int:
         source.close(opened)
 
 
-def _send_body(session: Dialogue, opened: OpenReplica, source: Source) -> None:
+def _send_body(session: DuplexRequest, opened: OpenReplica, source: SsyncSource) -> None:
     assert opened.data is not None, "there is a body"
     stated, crc = parse_crc(opened.data.get(CRC_HEADER)), EMPTY
     offset = 0
@@ -186,16 +188,16 @@ def _send_body(session: Dialogue, opened: OpenReplica, source: Source) -> None:
         data = source.read(opened, min(BLOCK_BYTES, opened.size - offset), offset)
         if not data:
             source.damaged(opened)
-            raise DamagedOnTheWay(f"{opened.name!r}: the body ends {opened.size - offset} bytes early")
+            raise CorruptBody(f"{opened.name!r}: the body ends {opened.size - offset} bytes early")
         offset += len(data)
         crc = crc32c(data, crc)
         if offset == opened.size and stated is not None and crc != stated:
             source.damaged(opened)  # The last block is withheld, so the peer discards the object.
-            raise DamagedOnTheWay(f"{opened.name!r}: CRC32C of the body is {crc:08x}, expected {stated:08x}")
+            raise CorruptBody(f"{opened.name!r}: CRC32C of the body is {crc:08x}, expected {stated:08x}")
         session.send(data)
 
 
-def _expect(session: Dialogue, expected: str) -> None:
+def _expect(session: DuplexRequest, expected: str) -> None:
     line = session.read_line()
     if not line:  # The response begins with an empty line.
         line = session.read_line()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
 
-from objstore.ring.builder.plan import DEVICE_LEVEL, Plan
+from objstore.ring.builder.plan import DEVICE_LEVEL, TierPlan
 from objstore.ring.model import Row
 
 Tier = tuple[Hashable, ...]
@@ -33,7 +33,7 @@ class TierDispersion:
     histogram: tuple[int, ...]
 
 
-def dispersion_graph(rows: Sequence[Row[int]], plan: Plan) -> Graph:
+def dispersion_graph(rows: Sequence[Row[int]], plan: TierPlan) -> Graph:
     """Computes the dispersion graph, without the replicas that are not assigned to a drive."""
     partition_count = len(rows[0])
     histograms = [[0] * (len(rows) + 1) for _ in plan.parents]
@@ -54,7 +54,7 @@ def dispersion_graph(rows: Sequence[Row[int]], plan: Plan) -> Graph:
     }
 
 
-def tier_dispersions(graph: Graph, plan: Plan) -> Iterator[TierDispersion]:
+def tier_dispersions(graph: Graph, plan: TierPlan) -> Iterator[TierDispersion]:
     """Yields the dispersion of every tier that holds partitions, each followed by the tiers inside it."""
     for number in sorted(range(len(plan.names)), key=plan.names.__getitem__):
         tier = plan.names[number]
@@ -65,7 +65,7 @@ def tier_dispersions(graph: Graph, plan: Plan) -> Iterator[TierDispersion]:
             yield TierDispersion(tier, part_count, risk, most, tuple(histogram))
 
 
-def dispersion_percent(graph: Graph, plan: Plan) -> float:
+def dispersion_percent(graph: Graph, plan: TierPlan) -> float:
     """Returns the percentage of replicas that needlessly share a tier with another replica of their partition.
 
     The result is that of the worst of the four levels (regions, zones, hosts, drives). 0 is best.

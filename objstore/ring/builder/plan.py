@@ -23,7 +23,7 @@ DEVICE_LEVEL = 4
 _EPSILON = 1e-9
 
 
-class Plan:
+class TierPlan:
     """The shares of all tiers for one set of drives. Read-only after construction.
 
     These lists are indexed by tier number:
@@ -151,7 +151,7 @@ class Plan:
         return (number for number, device in enumerate(self.devices) if device >= 0)
 
 
-def whole_targets(plan: Plan, partition_count: int, slots: int, holds: Callable[[int], int]) -> list[int]:
+def whole_targets(plan: TierPlan, partition_count: int, slots: int, holds: Callable[[int], int]) -> list[int]:
     """Rounds the shares to whole numbers of partition replicas, so that each tier's children add up to its own number.
 
     slots: The number of replicas of all partitions.

@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from random import Random
 
 from objstore.ring.builder.chains import move_along_chains
-from objstore.ring.builder.plan import Plan
+from objstore.ring.builder.plan import TierPlan
 from objstore.ring.builder.sampling import Sampler
 from objstore.ring.builder.workspace import Workspace
 from objstore.ring.model import Row
@@ -33,7 +33,7 @@ NO_FAULTS = (0, 0, 0, 0)
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class RebalanceOutcome:
     """A new table, with statistics of the rebalance.
 
     changed: For each partition, 1 if one of its replicas has a new drive.
@@ -51,7 +51,9 @@ class Outcome:
     surplus_count: int
 
 
-def rebalance(rows: Sequence[Row[int]], plan: Plan, is_locked: Callable[[int], bool], random: Random) -> Outcome:
+def rebalance(
+    rows: Sequence[Row[int]], plan: TierPlan, is_locked: Callable[[int], bool], random: Random
+) -> RebalanceOutcome:
     """Returns the table after one rebalance.
 
     rows: The current table, which is not modified. Unassigned entries have all bits set. Every drive in it must be in
@@ -120,7 +122,7 @@ def _disperse(space: Workspace) -> None:
         best = space.faults(space.counts(partition))
         better: tuple[int, int] | None = None
         is_held_back = space.is_held_back(partition)
-        replicas = space.huddled(partition) if is_held_back else space.replicas(partition)
+        replicas = space.colocated(partition) if is_held_back else space.replicas(partition)
         # The fullest drive's replica is tried first, so that of equally good moves the one that improves balance wins.
         for row_number, device in sorted(replicas, key=lambda it: -space.surplus(it[1])):
             counts = space.counts_without(partition, device)
@@ -152,7 +154,7 @@ def _balance(space: Workspace) -> None:
                 space.put(partition, row_number, place)
 
 
-def _outcome(before: Sequence[Row[int]], space: Workspace) -> Outcome:
+def _outcome(before: Sequence[Row[int]], space: Workspace) -> RebalanceOutcome:
     changed = bytearray(space.partition_count)
     moved = placed = 0
     for old, new in zip(before, space.rows, strict=True):
@@ -164,6 +166,6 @@ def _outcome(before: Sequence[Row[int]], space: Workspace) -> Outcome:
                 else:
                     moved += 1
     misplaced = sum(space.faults(space.counts(p)) != NO_FAULTS for p in range(space.partition_count))
-    return Outcome(
+    return RebalanceOutcome(
         [array(row.typecode, row) for row in space.rows], bytes(changed), moved, placed, misplaced, space.want[0]
     )

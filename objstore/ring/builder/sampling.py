@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from random import Random
 
-from objstore.ring.builder.plan import ROOT, Plan
+from objstore.ring.builder.plan import ROOT, TierPlan
 
 _FULL_SHUFFLE = 16  # The most children that are fully shuffled. A larger tier gets half this many random swaps.
 
@@ -22,7 +22,7 @@ _FULL_SHUFFLE = 16  # The most children that are fully shuffled. A larger tier g
 class Sampler:
     """Chooses the drives of each partition. `targets` has the replicas to place by tier number (plan.whole_targets)."""
 
-    def __init__(self, plan: Plan, targets: list[int], random: Random) -> None:
+    def __init__(self, plan: TierPlan, targets: list[int], random: Random) -> None:
         self._plan = plan
         self._left = list(targets)
         self._random = random

@@ -18,7 +18,7 @@ from typing import Any
 from objstore.core.errors import DomainError
 from objstore.ring.builder.dispersion import device_balance, dispersion_graph, dispersion_percent
 from objstore.ring.builder.new_device import NewDevice, check_device
-from objstore.ring.builder.plan import Plan
+from objstore.ring.builder.plan import TierPlan
 from objstore.ring.builder.rebalance import rebalance
 from objstore.ring.formats.table import MAX_TABLE_BYTES
 from objstore.ring.model import HASH_BITS, Device, Ring, RingHeader, Row
@@ -150,10 +150,10 @@ class RingBuilder:
         values = (device_balance(counts[device.id], device.weight, per_weight) for device in self.live_devices())
         return max((abs(value) for value in values), default=0.0)
 
-    def plan(self) -> Plan:
+    def plan(self) -> TierPlan:
         """Returns the target share of every tier. Raises BuilderError if no drive has a weight."""
         try:
-            return Plan(self.live_devices(), sum(self.row_lengths()) / self.partition_count, self.overload)
+            return TierPlan(self.live_devices(), sum(self.row_lengths()) / self.partition_count, self.overload)
         except ValueError as error:
             raise BuilderError(f"{error}: add one, or give one a weight") from None
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-from objstore.ring.builder.plan import ROOT, Plan, whole_targets
+from objstore.ring.builder.plan import ROOT, TierPlan, whole_targets
 from objstore.ring.model import Row
 
 Counts = dict[int, int]  # The replicas of one partition, by tier number.
@@ -27,7 +27,9 @@ class Workspace:
     want: The replicas that the tier's drives still lack.
     """
 
-    def __init__(self, rows: Sequence[Row[int]], plan: Plan, is_locked: Callable[[int], bool], random: Random) -> None:
+    def __init__(
+        self, rows: Sequence[Row[int]], plan: TierPlan, is_locked: Callable[[int], bool], random: Random
+    ) -> None:
         """is_locked(partition) returns whether a partition has moved too recently to move again."""
         self.rows = rows
         self.plan = plan
@@ -98,7 +100,7 @@ class Workspace:
         """Returns whether only min_part_hours prevents the partition's replicas from moving."""
         return partition not in self._movable and self._is_locked(partition)
 
-    def huddled(self, partition: int) -> Iterator[tuple[int, int]]:
+    def colocated(self, partition: int) -> Iterator[tuple[int, int]]:
         """Yields the (row number, drive) of each replica that shares its host or drive with another of the
         partition."""
         counts = self.counts(partition)

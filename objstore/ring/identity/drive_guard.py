@@ -17,14 +17,14 @@ from typing import NamedTuple
 
 from objstore.ring.identity.drive_label import (
     DIRECTORY,
-    Label,
+    DriveLabel,
     foreign_label,
     misplaced_label,
     read_labels,
     write_label,
 )
 from objstore.ring.identity.places import LivePlaces, Places
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 
 RECHECK_S = 60.0
@@ -106,13 +106,13 @@ class DriveGuard:
             for label in labels.values()
         )
 
-    def _labels_in_time(self, name: str) -> Mapping[str, Label]:
+    def _labels_in_time(self, name: str) -> Mapping[str, DriveLabel]:
         """Reads a folder's labels, and returns none if it fails or hangs.
 
         A dead drive may stay mounted after it has left the rings.
         """
 
-        def read() -> Mapping[str, Label]:
+        def read() -> Mapping[str, DriveLabel]:
             try:
                 return read_labels(f"{self._root}/{name}")
             except OSError:
@@ -123,7 +123,7 @@ class DriveGuard:
         now_s = self._monotonic()
         if now_s - self._reading.setdefault(name, now_s) >= READ_S:
             return {}
-        return within({name: read}, READ_S).get(name, {})
+        return call_with_timeout({name: read}, READ_S).get(name, {})
 
     def _decide(self, name: str, path: str, places: Places) -> str:
         labels = read_labels(path)
@@ -146,9 +146,9 @@ class DriveGuard:
             self._label(self._fs, name, labels, places)
         return ""
 
-    def _label(self, fs: Fs, name: str, labels: Mapping[str, Label], places: Places) -> None:
+    def _label(self, fs: Fs, name: str, labels: Mapping[str, DriveLabel], places: Places) -> None:
         for ring_name, ring in places.rings.items():
-            if name in ring.own and labels.get(ring_name) != (label := Label.of(self.cluster, ring.own[name])):
+            if name in ring.own and labels.get(ring_name) != (label := DriveLabel.of(self.cluster, ring.own[name])):
                 try:
                     write_label(fs, f"{self._root}/{name}", ring_name, label)
                 except OSError as error:

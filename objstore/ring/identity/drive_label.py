@@ -22,14 +22,14 @@ _LINE_CHARS_MAX = 2048
 
 
 @dataclass(frozen=True, slots=True)
-class Label:
+class DriveLabel:
     cluster: str
     name: str
     device_id: int
     addresses: tuple[str, str]
 
     @classmethod
-    def of(cls, cluster: str, device: Device) -> Label:
+    def of(cls, cluster: str, device: Device) -> DriveLabel:
         return cls(cluster, device.device, device.id, addresses_of(device))
 
     @property
@@ -42,12 +42,12 @@ class Label:
         return is_same_place or self.device_id == device.id
 
 
-def foreign_label(labels: Mapping[str, Label], cluster: str) -> Label | None:
+def foreign_label(labels: Mapping[str, DriveLabel], cluster: str) -> DriveLabel | None:
     """Returns a label that another cluster wrote, if there is one."""
     return next((label for label in labels.values() if label.cluster != cluster), None)
 
 
-def misplaced_label(labels: Mapping[str, Label], name: str, places: Places) -> Label | None:
+def misplaced_label(labels: Mapping[str, DriveLabel], name: str, places: Places) -> DriveLabel | None:
     """Returns a label which shows that the drive mounted under this name is another drive of the cluster, if any."""
     if name not in places.own_names:
         return None
@@ -64,7 +64,7 @@ def misplaced_label(labels: Mapping[str, Label], name: str, places: Places) -> L
     return None
 
 
-def read_labels(drive: Path | str) -> dict[str, Label]:
+def read_labels(drive: Path | str) -> dict[str, DriveLabel]:
     """Returns a drive's labels by ring name, without damaged ones. Raises OSError if the drive cannot be read."""
     try:
         names = sorted(os.listdir(f"{drive}/{DIRECTORY}"))
@@ -77,13 +77,13 @@ def read_labels(drive: Path | str) -> dict[str, Label]:
         try:
             with open(f"{drive}/{DIRECTORY}/{ring_name}", encoding="ascii") as file:
                 cluster, name, device_id, address, replication, *_ = file.readline(_LINE_CHARS_MAX).split()
-            labels[ring_name] = Label(cluster, name, int(device_id), (address, replication))
+            labels[ring_name] = DriveLabel(cluster, name, int(device_id), (address, replication))
         except (ValueError, FileNotFoundError, IsADirectoryError):
             continue
     return labels
 
 
-def write_label(fs: Fs, drive: Path | str, ring_name: str, label: Label) -> None:
+def write_label(fs: Fs, drive: Path | str, ring_name: str, label: DriveLabel) -> None:
     """Writes a label atomically and durably. Raises OSError."""
     directory = f"{drive}/{DIRECTORY}"
     try:

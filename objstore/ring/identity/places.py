@@ -14,7 +14,7 @@ from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.local import is_named_here, served_devices
 from objstore.ring.model import HASH_BITS, Device, Ring
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.net.listen import Address, shown
+from objstore.runtime.net.listen import Address, format_address
 
 RELOAD_S = 1.0
 """The interval between checks for changed ring files."""
@@ -133,4 +133,4 @@ def kind_of(ring_name: str) -> str:
 
 def addresses_of(device: Device) -> tuple[str, str]:
     """Returns a drive's host:port for client traffic and for replication."""
-    return shown((device.ip, device.port)), shown((device.replication_ip, device.replication_port))
+    return format_address((device.ip, device.port)), format_address((device.replication_ip, device.replication_port))

@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar, cast
 
 from objstore.runtime import green
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.runtime.concurrency.time_slice import TimeSlice
 
 T = TypeVar("T")
 R = TypeVar("R")
 
 
-def several(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R]:
+def bounded_map(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R]:
     """Returns function(item) for every item, in the order of the items. At most `most` calls run at a time.
 
     Raises the first error that a call raised. Calls that have not started by then are skipped. No call is still running
@@ -23,7 +23,7 @@ def several(most: int, function: Callable[[T], R], items: Sequence[T]) -> list[R
     errors: list[BaseException] = []
 
     def work() -> None:
-        time_slice = Turns()
+        time_slice = TimeSlice()
         for index in pending:
             try:
                 results[index] = function(items[index])

@@ -12,7 +12,7 @@ from objstore.core.errors import LockTimeout
 from objstore.runtime.green import Future, TimedOut
 
 
-class Gates:
+class KeyedLock:
     """One lock per key, which exists only while the key is held. Only the hub's thread may use it."""
 
     def __init__(self) -> None:
@@ -22,9 +22,9 @@ class Gates:
         """Returns the number of keys that are currently locked."""
         return len(self._waiters)
 
-    def held(self, key: str, timeout_s: float) -> Held:
+    def held(self, key: str, timeout_s: float) -> HeldKey:
         """Returns a context manager that holds the lock of a key. Entering it raises LockTimeout after timeout_s."""
-        return Held(self, key, timeout_s)
+        return HeldKey(self, key, timeout_s)
 
     def enter(self, key: str, timeout_s: float) -> None:
         """Acquires the lock of a key, which the caller must release with leave(). Raises LockTimeout."""
@@ -53,10 +53,10 @@ class Gates:
             del self._waiters[key]
 
 
-class Held:
+class HeldKey:
     __slots__ = ("_lock", "_key", "_timeout_s")
 
-    def __init__(self, gates: Gates, key: str, timeout_s: float) -> None:
+    def __init__(self, gates: KeyedLock, key: str, timeout_s: float) -> None:
         self._lock = gates
         self._key = key
         self._timeout_s = timeout_s

@@ -10,7 +10,7 @@ from objstore.runtime import green
 T = TypeVar("T")
 
 
-class GivenUp(Exception):
+class FlightAborted(Exception):
     """The green thread that made the shared call was killed, so the result is unknown."""
 
 
@@ -34,7 +34,7 @@ class SingleFlight(Generic[T]):
             result = ask()
         except BaseException as error:
             # Killing this green thread must not kill the waiters too.
-            future.fail(error if isinstance(error, Exception) else GivenUp(key))
+            future.fail(error if isinstance(error, Exception) else FlightAborted(key))
             raise
         finally:
             del self._in_flight[key]

@@ -38,7 +38,7 @@ class Mailbox(Generic[T]):
         return self._items.popleft()
 
 
-class Bell:
+class WakeupEvent:
     """An event that one thread waits for with a timeout, and that any thread can signal."""
 
     def __init__(self) -> None:

@@ -16,7 +16,7 @@ _overdue_at: dict[object, tuple[str, float]] = {}
 """The unfinished calls of call_on_drives(), each with its drive and the time at which it becomes overdue."""
 
 
-def within(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
+def call_with_timeout(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
     """Runs each call in its own thread. Returns the results that arrive within deadline_s, by key and in input order.
 
     A call that stalls is abandoned, and its thread ends with the process. A call should not raise. If it does, it is
@@ -40,7 +40,7 @@ def within(asked: Mapping[K, Callable[[], T]], deadline_s: float) -> dict[K, T]:
     return {key: received[key] for key in asked if key in received}
 
 
-def of_drives(calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:
+def call_on_drives(calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[str, T]:
     """Runs calls like call_with_timeout(). Each key is the path of the drive that the call reads.
 
     A drive on which an earlier call is overdue is skipped, so that a process that checks it repeatedly does not leak a
@@ -57,4 +57,4 @@ def of_drives(calls: Mapping[str, Callable[[], T]], deadline_s: float) -> dict[s
         finally:
             del _overdue_at[ticket]
 
-    return within({path: partial(call, path) for path in calls if path not in stalled}, deadline_s)
+    return call_with_timeout({path: partial(call, path) for path in calls if path not in stalled}, deadline_s)

@@ -137,7 +137,7 @@ class Watch:
         self.reader = self.writer = None
 
 
-class Signal(Watch):
+class ManualWatch(Watch):
     """A Watch for an event that has no descriptor. The code that detects the event calls tell()."""
 
     __slots__ = ()
@@ -217,7 +217,7 @@ class _Reactor:
         self.next_sweep = _NEVER
         self._cancel_sweep: Callable[[], None] | None = None
         self._watches: dict[int, Watch] = {}
-        self.signals: set[Signal] = set()
+        self.signals: set[ManualWatch] = set()
         """The manual watches that have had a waiter since the last sweep."""
         self._epoll = epoll()
         green.on_readable(self._epoll.fileno(), self._dispatch)

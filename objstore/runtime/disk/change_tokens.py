@@ -16,12 +16,12 @@ import zlib
 from functools import lru_cache
 from pathlib import Path
 
-from objstore.core.change_tokens import UNSETTLED
+from objstore.core.change_tokens import UNSTABLE
 
-SETTLED_S = 1.0
+STABLE_AFTER_S = 1.0
 
 
-def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
+def change_token_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
     """Returns the directory's change token.
 
     A missing directory has a token too. A directory that cannot be inspected has none (UNSTABLE).
@@ -34,10 +34,10 @@ def stamp_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
     except (FileNotFoundError, NotADirectoryError):
         return _packed(0, 0, 0)
     except OSError:
-        return UNSETTLED
+        return UNSTABLE
     # A ctime in the future is as good as an old one: the next change will set a different ctime.
-    if abs(now_s - max(found.st_ctime_ns, more_ns) / 1e9) < SETTLED_S:
-        return UNSETTLED
+    if abs(now_s - max(found.st_ctime_ns, more_ns) / 1e9) < STABLE_AFTER_S:
+        return UNSTABLE
     return _packed(found.st_ino, found.st_ctime_ns, more_ns)
 
 

@@ -25,8 +25,8 @@ from typing import ParamSpec, TypeVar
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
-from objstore.runtime.disk.drive_health import DRIVES, Call, Drive
-from objstore.runtime.green import Job, ThreadPool, monotonic
+from objstore.runtime.disk.drive_health import DRIVES, DriveBreaker, DriveCall
+from objstore.runtime.green import ThreadJob, ThreadPool, monotonic
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -45,7 +45,7 @@ class _Threads:
 
     __slots__ = ("drive", "long", "reads", "writes", "hold_from")
 
-    def __init__(self, drive: Drive | None, size: int) -> None:
+    def __init__(self, drive: DriveBreaker | None, size: int) -> None:
         self.drive = drive
         self.long = ThreadPool(size)
         self.reads = ThreadPool(SHORT_THREADS)
@@ -72,9 +72,9 @@ class DeviceThreads:
             return function(*args, **kwargs)
         return self.start(device, function, *args, **kwargs).join()
 
-    def start(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> Job[T]:
+    def start(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> ThreadJob[T]:
         """Starts a function like run(), but returns without waiting for it."""
-        return self._start(device, partial(function, *args, **kwargs), Call(), is_short=False)
+        return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=False)
 
     def read(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Works like run(), for a function that may keep running after its caller has stopped waiting.
@@ -83,18 +83,18 @@ class DeviceThreads:
         """
         if green.is_in_pool():
             return function(*args, **kwargs)
-        return self._start(device, partial(function, *args, **kwargs), Call(is_read=True), is_short=False).join()
+        return self._start(device, partial(function, *args, **kwargs), DriveCall(is_read=True), is_short=False).join()
 
     def run_short(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         if green.is_in_pool():
             return function(*args, **kwargs)
-        return self._start(device, partial(function, *args, **kwargs), Call(), is_short=True).join()
+        return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=True).join()
 
     def read_short(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         if green.is_in_pool():
             return function(*args, **kwargs)
         return self._start(
-            device, partial(function, *args, **kwargs), Call(is_read=True, is_timed=True), is_short=True
+            device, partial(function, *args, **kwargs), DriveCall(is_read=True, is_timed=True), is_short=True
         ).join()
 
     def open_short(self, device: str, function: Callable[[], T], close: Callable[[T], object]) -> T:
@@ -104,7 +104,7 @@ class DeviceThreads:
         """
         if green.is_in_pool():
             return function()
-        job = self._start(device, function, Call(is_read=True, is_timed=True), is_short=True)
+        job = self._start(device, function, DriveCall(is_read=True, is_timed=True), is_short=True)
         try:
             return job.join()
         except BaseException:
@@ -126,7 +126,7 @@ class DeviceThreads:
         if green.is_in_pool():
             close()
             return
-        job = self._start(device, close, Call(is_cleanup=True), is_short=True)
+        job = self._start(device, close, DriveCall(is_cleanup=True), is_short=True)
         drive = self._of(device).drive
         if (drive is None or not drive.problem) and green.may_wait():
             with suppress(DeviceUnavailable, OSError):
@@ -145,7 +145,7 @@ class DeviceThreads:
         finally:
             self.release(device, partial(manager.__exit__, None, None, None))
 
-    def _start(self, device: str, function: Callable[[], T], call: Call, *, is_short: bool) -> Job[T]:
+    def _start(self, device: str, function: Callable[[], T], call: DriveCall, *, is_short: bool) -> ThreadJob[T]:
         threads = self._of(device)
         drive = threads.drive
         if drive is not None and not call.is_cleanup:

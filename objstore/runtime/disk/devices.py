@@ -44,11 +44,11 @@ class Reserve:
 
 
 NO_RESERVE = Reserve(0)
-MEASURE_AGAIN_S = 0.2
+FREE_SPACE_CACHE_S = 0.2
 """How long a measurement of free space is reused. Other processes may write a few hundred megabytes in that time."""
 
 
-LOOK_AGAIN_S = 1.0
+MOUNT_CACHE_S = 1.0
 """How long a directory that was a mount point is assumed to remain one, provided that it is the same directory."""
 
 
@@ -117,7 +117,7 @@ class Devices:
         if not os.path.ismount(path):
             self._mounted.pop(path, None)
             return False
-        self._mounted[path] = _Mounted((found.st_dev, found.st_ino), now + LOOK_AGAIN_S)
+        self._mounted[path] = _Mounted((found.st_dev, found.st_ino), now + MOUNT_CACHE_S)
         return True
 
     def names(self) -> list[str]:
@@ -154,7 +154,7 @@ class Devices:
             _refuse_below(reserve, device_path, *_space(device_path), incoming_bytes)
 
 
-class Room:
+class FreeSpaceTracker:
     """A reserve check like Devices.check_reserve that is cheap enough for many uploads per second.
 
     The tracker measures free space periodically. Between measurements it subtracts the bytes passed to take(), so those
@@ -182,7 +182,7 @@ class Room:
         now = self._monotonic()
         known = self._known.get(device_path)
         if known is None or now >= known.until:
-            known = self._known[device_path] = _Measured(*_space(device_path), now + MEASURE_AGAIN_S)
+            known = self._known[device_path] = _Measured(*_space(device_path), now + FREE_SPACE_CACHE_S)
         _refuse_below(self._reserve, device_path, known.free_bytes, known.size_bytes, incoming_bytes)
         return known
 

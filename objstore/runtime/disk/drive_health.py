@@ -47,7 +47,7 @@ _log = logging.getLogger("objstore.drives")
 
 
 @dataclass(slots=True)
-class Call:
+class DriveCall:
     """The rules that the breaker applies to one job.
 
     is_read: The caller may stop waiting for the job.
@@ -62,24 +62,24 @@ class Call:
     started_s: float = 0.0
 
 
-class Drive:
+class DriveBreaker:
     """The circuit breaker of one drive. Any thread may call check() and read `problem`. Only the hub may use the rest.
 
     problem: The reason why the drive is out of service, or "" while it is in service.
     outages: The number of times that the drive was taken out of service.
     """
 
-    def __init__(self, path: str, drives: Drives) -> None:
+    def __init__(self, path: str, drives: DriveBreakers) -> None:
         self.path = path
         self.name = os.path.basename(path)
         self.problem = ""
         self.outages = 0
         self._drives = drives
-        self._calls: dict[green.Job[Any], Call] = {}
+        self._calls: dict[green.ThreadJob[Any], DriveCall] = {}
         self._clock_s = 0.0
         self._is_ticking = False
         self._prober = green.ThreadPool(1)
-        self._probe: green.Job[None] | None = None
+        self._probe: green.ThreadJob[None] | None = None
         self._probe_started_s = 0.0
         self._next_probe_at = 0.0
         self._quick_until = 0.0
@@ -89,7 +89,7 @@ class Drive:
         if self.problem:
             raise DeviceUnavailable(self.name, f"out of service: {self.problem}")
 
-    def track(self, job: green.Job[Any], call: Call) -> None:
+    def track(self, job: green.ThreadJob[Any], call: DriveCall) -> None:
         """Monitors a job until it ends."""
         if job.is_done:
             self._note_error(job.error)
@@ -107,7 +107,7 @@ class Drive:
             self._probe_started_s = self._clock_s
             self._keep_ticking()
 
-    def _call_ended(self, job: green.Job[Any]) -> None:
+    def _call_ended(self, job: green.ThreadJob[Any]) -> None:
         del self._calls[job]
         self._note_error(job.error)
 
@@ -158,7 +158,7 @@ class Drive:
         now = green.monotonic()
         return 2 * sum(now < drive._quick_until for drive in others) > len(others)
 
-    def _probe_ended(self, job: green.Job[None]) -> None:
+    def _probe_ended(self, job: green.ThreadJob[None]) -> None:
         drives, now = self._drives, green.monotonic()
         took_s = self._clock_s - self._probe_started_s
         self._probe = None
@@ -189,11 +189,11 @@ class Drive:
         _log.warning("device=%s: back in service", self.name)
 
 
-class Drives:
+class DriveBreakers:
     """The breakers of this process, by the path of each drive."""
 
     def __init__(self) -> None:
-        self._drives: dict[str, Drive] = {}
+        self._drives: dict[str, DriveBreaker] = {}
         self._reporter = green.ThreadPool(1)
         self._reported_at: dict[str, float] = {}
         self.configure(TIMEOUT_S, None)
@@ -209,21 +209,21 @@ class Drives:
         self.late_s = max(timeout_s / 16, TICK_S)
         self.report_directory = report_directory
 
-    def find(self, path: str) -> Drive | None:
+    def find(self, path: str) -> DriveBreaker | None:
         """Returns the breaker of the drive at an absolute path. Does not touch the drive. Any thread may call this.
 
         Returns None if the parent directory has no such entry, for example when a request names an unknown drive.
         """
         drive = self._drives.get(path)
         if drive is None and _is_listed(path):
-            drive = self._drives.setdefault(path, Drive(path, self))
+            drive = self._drives.setdefault(path, DriveBreaker(path, self))
         return drive
 
-    def under(self, root: str) -> list[Drive]:
+    def under(self, root: str) -> list[DriveBreaker]:
         """Returns the drives in a directory that this process has used."""
         return [drive for path, drive in list(self._drives.items()) if os.path.dirname(path) == root]
 
-    def report(self, drive: Drive, *, is_change: bool = False) -> None:
+    def report(self, drive: DriveBreaker, *, is_change: bool = False) -> None:
         """Publishes the state of a drive. The recon cache is on disk too, so a native thread writes it."""
         now = green.monotonic()
         is_due = now - self._reported_at.get(drive.path, 0.0) >= failed_drives.REFRESH_S and not self._reporter.busy
@@ -232,7 +232,7 @@ class Drives:
             self._reporter.start(failed_drives.publish, self.report_directory, drive.name, drive.problem)
 
 
-DRIVES = Drives()
+DRIVES = DriveBreakers()
 
 
 def probe(path: str) -> None:

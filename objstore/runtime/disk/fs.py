@@ -163,7 +163,7 @@ class Fs:
         """Overwrites a few bytes with a single write, so that a reader sees all of them or none."""
         os.pwrite(fd, data, offset)
 
-    def bypass_cache(self, fd: int, is_on: bool) -> bool:
+    def set_direct_io(self, fd: int, is_on: bool) -> bool:
         """Turns direct I/O (O_DIRECT) on or off. Returns False if the file system does not support it."""
         flags = fcntl.fcntl(fd, fcntl.F_GETFL)
         try:

@@ -31,7 +31,7 @@ Server = tuple[str, int]
 """The address and port of a name server."""
 
 
-class CannotAsk(Exception):
+class DnsQueryFailed(Exception):
     """No name server gave a conclusive response. The message lists each server and its failure."""
 
 
@@ -60,7 +60,7 @@ def alias_of(name: str, servers: Sequence[Server], timeout_s: float) -> Alias:
     try:
         query = dns.message.make_query(dns.name.from_text(name), dns.rdatatype.CNAME)
     except dns.exception.DNSException as error:
-        raise CannotAsk(f"{name!r} is not a host name: {error}") from None
+        raise DnsQueryFailed(f"{name!r} is not a host name: {error}") from None
     problems = []
     for server in servers:
         try:
@@ -72,7 +72,7 @@ def alias_of(name: str, servers: Sequence[Server], timeout_s: float) -> Alias:
         if code in (dns.rcode.NOERROR, dns.rcode.NXDOMAIN) and not response.flags & dns.flags.TC:
             return _alias_in(response, query)
         problems.append(f"{server[0]}: {dns.rcode.to_text(code)}")
-    raise CannotAsk("; ".join(problems) or "no name server is configured")
+    raise DnsQueryFailed("; ".join(problems) or "no name server is configured")
 
 
 def _send_query(query: dns.message.Message, server: Server, timeout_s: float) -> dns.message.Message:

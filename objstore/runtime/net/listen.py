@@ -21,7 +21,7 @@ class CannotListen(Exception):
         self.address = address
         self.is_taken = error.errno == errno.EADDRINUSE
         self.reason = "the address is already in use" if self.is_taken else os.strerror(error.errno or 0)
-        super().__init__(f"{shown(address)}: {self.reason}")
+        super().__init__(f"{format_address(address)}: {self.reason}")
 
 
 def listen(address: Address, backlog: int = BACKLOG) -> socket.socket:
@@ -54,7 +54,7 @@ def is_free(address: Address) -> bool:
     return True
 
 
-def shown(address: Address) -> str:
+def format_address(address: Address) -> str:
     """Formats an address as host:port, with brackets around an IPv6 host."""
     host, port = address
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -45,7 +45,7 @@ def addresses_of(host: str, port: int, timeout_s: float) -> list[SocketAddress]:
     return found[:_ADDRESSES_MAX]
 
 
-def in_turn(addresses: Sequence[SocketAddress], deadline: float) -> Iterator[tuple[SocketAddress, float]]:
+def with_deadlines(addresses: Sequence[SocketAddress], deadline: float) -> Iterator[tuple[SocketAddress, float]]:
     """Yields each address with the deadline of its attempt.
 
     The remaining addresses share the remaining time equally.

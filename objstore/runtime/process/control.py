@@ -114,7 +114,7 @@ class ControlServer:
             sock.close()
 
 
-def ask(directory: Path, message: Message, timeout_s: float = 10.0) -> Message:
+def send_command(directory: Path, message: Message, timeout_s: float = 10.0) -> Message:
     """Sends one message to the supervisor of a directory and returns its response. Raises NotRunning."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as sock:
         sock.settimeout(timeout_s)

@@ -21,7 +21,7 @@ _PR_SET_DUMPABLE = 4
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-class CannotBecome(Exception):
+class CannotDropPrivileges(Exception):
     def __init__(self, user: str, reason: str) -> None:
         super().__init__(f"cannot switch to user {user!r} ({reason})")
 
@@ -59,7 +59,7 @@ def raise_descriptor_limit() -> int:
     return hard
 
 
-def become(user: str) -> None:
+def drop_privileges(user: str) -> None:
     """Permanently switches from root to a user and its groups, and sets HOME. Raises CannotDropPrivileges."""
     try:
         entry = pwd.getpwnam(user)
@@ -67,7 +67,7 @@ def become(user: str) -> None:
         os.setgid(entry.pw_gid)
         os.setuid(entry.pw_uid)
     except (KeyError, PermissionError) as error:
-        raise CannotBecome(user, str(error)) from None
+        raise CannotDropPrivileges(user, str(error)) from None
     os.environ["HOME"] = entry.pw_dir
     # The kernel clears this flag when the user changes, which would disable core dumps.
     _libc.prctl(_PR_SET_DUMPABLE, 1)

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.runtime.process.table import ONCE, TITLE, OurProcess, look, send_if
+from objstore.runtime.process.table import ONCE, TITLE, ProcessInfo, read_process, send_if
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,10 +30,10 @@ class PidFile:
     server: str
     conf: Path
 
-    def process(self) -> OurProcess | None:
+    def process(self) -> ProcessInfo | None:
         """Returns the running process, or None if there is no file or its pid does not belong to this server."""
         pid = _pid_in(self.path)
-        found = look(pid) if pid else None
+        found = read_process(pid) if pid else None
         return found if found is not None and self._is_ours(found) else None
 
     def write(self, pid: int) -> None:
@@ -51,7 +51,7 @@ class PidFile:
         pid = _pid_in(self.path)
         return pid > 0 and send_if(pid, number, self._is_ours)
 
-    def _is_ours(self, process: OurProcess) -> bool:
+    def _is_ours(self, process: ProcessInfo) -> bool:
         if process.role:
             return process.title.removesuffix(ONCE) == f"{TITLE} {self.server} - {self.conf}"
         # The process has not set its title yet, so it still has its original command line.

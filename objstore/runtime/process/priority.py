@@ -57,15 +57,15 @@ def background(configured: Sequence[Priority], niceness: int) -> Priority:
     return Priority(niceness, *min(ios, default=(io_class, io_level)))
 
 
-def give_way(configured: Sequence[Priority] = ()) -> list[str]:
+def lower_priority(configured: Sequence[Priority] = ()) -> list[str]:
     """Lowers this process's priority below the servers', unless configured otherwise.
 
     Returns as set_priority() does.
     """
-    return take(background(configured, os.getpriority(os.PRIO_PROCESS, 0)))
+    return set_priority(background(configured, os.getpriority(os.PRIO_PROCESS, 0)))
 
 
-def take(wanted: Priority) -> list[str]:
+def set_priority(wanted: Priority) -> list[str]:
     """Sets the priority of this thread and of everything that it starts from now on.
 
     Returns a message for the log for each setting that the kernel refused. A refusal is not fatal.

@@ -69,7 +69,7 @@ class _Child:
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class SupervisorOptions:
     """The options of a Supervisor.
 
     title: The text that ps shows after the role and the node.
@@ -101,7 +101,7 @@ class Supervisor:
     def __init__(
         self,
         plan: Callable[[], Sequence[Program]],
-        options: Options,
+        options: SupervisorOptions,
         *,
         say: Callable[[str], None],
         on_ready: Callable[[], None] = lambda: None,
@@ -140,8 +140,8 @@ class Supervisor:
         self._bind(programs)
         if self._options.user:
             try:
-                current.become(self._options.user)
-            except current.CannotBecome as error:
+                current.drop_privileges(self._options.user)
+            except current.CannotDropPrivileges as error:
                 raise CannotStart([str(error)]) from None
         self._catch_signals()
         try:

@@ -22,7 +22,7 @@ _TICKS = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True, slots=True)
-class OurProcess:
+class ProcessInfo:
     """One process, as /proc describes it.
 
     age_s: The time since the process started.
@@ -47,7 +47,7 @@ class OurProcess:
         return words[1] if words[0] == TITLE and len(words) > 1 else ""
 
 
-def look(pid: int, proc: Path = _PROC) -> OurProcess | None:
+def read_process(pid: int, proc: Path = _PROC) -> ProcessInfo | None:
     """Returns the current state of any process, or None if it does not exist or is a zombie."""
     try:
         fields = (proc / str(pid) / "stat").read_text(errors="replace").rpartition(")")[2].split()
@@ -57,7 +57,7 @@ def look(pid: int, proc: Path = _PROC) -> OurProcess | None:
         return None
     if fields[0] in ("Z", "X"):
         return None
-    return OurProcess(pid, int(fields[1]), uptime_s - int(fields[19]) / _TICKS, tuple(words), _unit_of(pid, proc))
+    return ProcessInfo(pid, int(fields[1]), uptime_s - int(fields[19]) / _TICKS, tuple(words), _unit_of(pid, proc))
 
 
 def _unit_of(pid: int, proc: Path) -> str:
@@ -69,13 +69,13 @@ def _unit_of(pid: int, proc: Path) -> str:
     return next((part for line in lines for part in line.split("/") if part.endswith(".service")), "")
 
 
-def ours(proc: Path = _PROC) -> list[OurProcess]:
+def objstore_processes(proc: Path = _PROC) -> list[ProcessInfo]:
     """Returns all processes that have an objstore title, oldest first."""
-    found = [look(int(entry.name), proc) for entry in proc.iterdir() if entry.name.isdecimal()]
+    found = [read_process(int(entry.name), proc) for entry in proc.iterdir() if entry.name.isdecimal()]
     return sorted((each for each in found if each is not None and each.role), key=lambda each: -each.age_s)
 
 
-def root_of(one: OurProcess, by_pid: Mapping[int, OurProcess]) -> OurProcess:
+def root_of(one: ProcessInfo, by_pid: Mapping[int, ProcessInfo]) -> ProcessInfo:
     """Returns the topmost objstore ancestor of a process, which may be the process itself."""
     seen: set[int] = set()
     while one.parent_pid in by_pid and one.pid not in seen:
@@ -84,7 +84,7 @@ def root_of(one: OurProcess, by_pid: Mapping[int, OurProcess]) -> OurProcess:
     return one
 
 
-def send_if(pid: int, number: signal.Signals, is_meant: Callable[[OurProcess], bool]) -> bool:
+def send_if(pid: int, number: signal.Signals, is_meant: Callable[[ProcessInfo], bool]) -> bool:
     """Sends a signal to a process if is_meant() accepts it. Raises PermissionError.
 
     Returns False if the process has exited, or if the pid now belongs to another process.
@@ -94,7 +94,7 @@ def send_if(pid: int, number: signal.Signals, is_meant: Callable[[OurProcess], b
     except ProcessLookupError:
         return False
     try:
-        found = look(pid)
+        found = read_process(pid)
         if found is None or not is_meant(found):
             return False
         kernel.pidfd_send_signal(fd, number)
@@ -105,5 +105,5 @@ def send_if(pid: int, number: signal.Signals, is_meant: Callable[[OurProcess], b
         os.close(fd)
 
 
-def indexed(processes: Iterable[OurProcess]) -> dict[int, OurProcess]:
+def indexed(processes: Iterable[ProcessInfo]) -> dict[int, ProcessInfo]:
     return {each.pid: each for each in processes}

@@ -26,7 +26,7 @@ Kind = Literal["counter", "gauge", "histogram"]
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class MetricDefinition:
     """The definition of one metric.
 
     name: The name used in queries. A counter's name ends with _total. A histogram's omits _bucket, _sum and _count.
@@ -41,10 +41,10 @@ class Definition:
 
 
 @dataclass(slots=True)
-class Family:
+class MetricFamily:
     """A metric with its samples. add() and add_histogram() take the label values in the order of the definition."""
 
-    definition: Definition
+    definition: MetricDefinition
     samples: list[Sample] = field(default_factory=list)
 
     def add(self, value: float, *labels: str) -> None:
@@ -63,13 +63,13 @@ class Family:
         return dict(zip(self.definition.labels, labels, strict=True))
 
 
-def text(families: Iterable[Family], pause: Callable[[], None] = lambda: None) -> bytes:
+def text(families: Iterable[MetricFamily], pause: Callable[[], None] = lambda: None) -> bytes:
     """Returns the body of a scrape response, of type CONTENT_TYPE. Families without samples are omitted."""
     return generate_latest(_Collected(families, pause))
 
 
 class _Collected(Collector):
-    def __init__(self, families: Iterable[Family], pause: Callable[[], None]) -> None:
+    def __init__(self, families: Iterable[MetricFamily], pause: Callable[[], None]) -> None:
         self._families = families
         self._pause = pause
 

@@ -64,8 +64,8 @@ class _Entry:
         self.callers: dict[Function, list[int]] = {}
 
 
-class Sampling:
-    _running: Sampling | None = None
+class SamplingProfiler:
+    _running: SamplingProfiler | None = None
 
     def __init__(self, interval_s: float = INTERVAL_S) -> None:
         self._interval_s = interval_s
@@ -73,11 +73,11 @@ class Sampling:
         self._previous: Any = None
         self.sample_count = 0
 
-    def __enter__(self) -> Sampling:
+    def __enter__(self) -> SamplingProfiler:
         """Starts sampling. Raises AlreadySampling."""
-        if Sampling._running is not None:
+        if SamplingProfiler._running is not None:
             raise AlreadySampling
-        Sampling._running = self
+        SamplingProfiler._running = self
         self._previous = signal.signal(signal.SIGPROF, lambda _, frame: self.count(frame))
         signal.setitimer(signal.ITIMER_PROF, self._interval_s, self._interval_s)
         return self
@@ -88,7 +88,7 @@ class Sampling:
         signal.setitimer(signal.ITIMER_PROF, 0)
         # The default action of SIGPROF ends the process, so a signal that is still pending must be ignored.
         signal.signal(signal.SIGPROF, self._previous if callable(self._previous) else signal.SIG_IGN)
-        Sampling._running = None
+        SamplingProfiler._running = None
 
     def count(self, frame: FrameType | None) -> None:
         """Records one sample of a frame and all its callers."""

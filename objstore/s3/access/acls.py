@@ -7,7 +7,7 @@ An ACL that is set through the Swift API replaces one that was set here.
 from __future__ import annotations
 
 from objstore.authz.bucket_access import ENFORCED, OBJECT_ACL, OLD_ACL, BucketAccess, object_grants
-from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, lists_say_more
+from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, has_swift_only_readers
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
@@ -19,23 +19,23 @@ from objstore.s3.access.settings import (
     store,
     stored_acl,
 )
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.object_changes import change_object, head_object
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
 
 
-def get_of_bucket(call: Call) -> Response:
+def get_of_bucket(call: S3Call) -> Response:
     return _response(bucket_grants(call, authorized_info(call)))
 
 
-def put_of_bucket(call: Call) -> Response:
+def put_of_bucket(call: S3Call) -> Response:
     info = authorized_info(call)
     access = access_of(call, info)
     current = bucket_grants(call, info)
     grants = _requested_grants(call, current, access, CANNED_OF_BUCKETS)
-    if not grants.is_like(current) or lists_say_more(info.read_acl):
+    if not grants.is_like(current) or has_swift_only_readers(info.read_acl):
         values, headers = stored_acl(grants)
         if OLD_ACL in info.sysmeta:
             values[OLD_ACL] = ""
@@ -43,11 +43,11 @@ def put_of_bucket(call: Call) -> Response:
     return Response(HTTPStatus.OK)
 
 
-def get_of_object(call: Call) -> Response:
+def get_of_object(call: S3Call) -> Response:
     return _response(_object_grants(call, head_object(call)))
 
 
-def put_of_object(call: Call) -> Response:
+def put_of_object(call: S3Call) -> Response:
     headers = head_object(call)
     access = access_of(call, call.bucket_info)
     current = _object_grants(call, headers)
@@ -60,7 +60,7 @@ def put_of_object(call: Call) -> Response:
     return Response(HTTPStatus.OK)
 
 
-def bucket_grants(call: Call, info: ContainerInfo) -> Grants:
+def bucket_grants(call: S3Call, info: ContainerInfo) -> Grants:
     """Returns the ACL that is shown for a bucket: its S3 ACL, or else a translation of its Swift ACLs."""
     access = access_of(call, info)
     if access.ownership == ENFORCED:
@@ -68,13 +68,13 @@ def bucket_grants(call: Call, info: ContainerInfo) -> Grants:
     return access.acl or Grants.of_lists(call.owner, info.read_acl, info.write_acl)
 
 
-def _object_grants(call: Call, headers: dict[str, str]) -> Grants:
+def _object_grants(call: S3Call, headers: dict[str, str]) -> Grants:
     if access_of(call, call.bucket_info).ownership == ENFORCED:
         return Grants.private(call.owner)
     return object_grants(headers) or Grants.private(call.owner)
 
 
-def _requested_grants(call: Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:
+def _requested_grants(call: S3Call, current: Grants, access: BucketAccess, canned: frozenset[str]) -> Grants:
     """Returns the ACL that a PutBucketAcl or PutObjectAcl request specifies. Raises S3Error."""
     body, owner = call.body(), current.owner
     if access.ownership == ENFORCED:

@@ -19,13 +19,13 @@ from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, OWNER_FU
 from objstore.core.http.headers import environ_key
 from objstore.s3.access.requested import has_headers, of_headers
 from objstore.s3.access.settings import access_of, check_public, stored_acl
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
 
 _OWNERSHIP = "HTTP_X_AMZ_OBJECT_OWNERSHIP"
 
 
-def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
+def new_bucket_headers(call: S3Call, sysmeta: Mapping[str, str]) -> dict[str, str]:
     """Returns the headers that CreateBucket stores with the container. Raises S3Error.
 
     The headers follow from the request's own headers and from the defaults for new buckets.
@@ -54,7 +54,7 @@ def new_bucket_headers(call: Call, sysmeta: Mapping[str, str]) -> dict[str, str]
     return {**{f"x-container-sysmeta-{name}": value for name, value in values.items()}, **headers}
 
 
-def new_object_headers(call: Call) -> dict[str, str]:
+def new_object_headers(call: S3Call) -> dict[str, str]:
     """Returns the access headers that a PUT or copy stores with the object, as environ keys. Raises S3Error.
 
     The result is empty for an object that is private to the bucket's owner, which is the usual case.
@@ -78,7 +78,7 @@ def new_object_headers(call: Call) -> dict[str, str]:
     return {environ_key(OBJECT_ACL): grants.dump()}
 
 
-def _owner_of_new(call: Call, writer: str, access: BucketAccess, *, has_acl: bool) -> str:
+def _owner_of_new(call: S3Call, writer: str, access: BucketAccess, *, has_acl: bool) -> str:
     """Returns the owner of a new object.
 
     The bucket's ownership setting decides. Without that setting, the writer owns the object only if the request

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from objstore.authz.bucket_access import BLOCK_PUBLIC_POLICY, POLICY
-from objstore.authz.policy.document import POLICY_BYTES_MAX, Policy, read_policy
+from objstore.authz.policy.document import POLICY_BYTES_MAX, AccessPolicy, read_policy
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.settings import access_of, authorized_info, store_text
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
 
 
-def put(call: Call) -> Response:
+def put(call: S3Call) -> Response:
     info = authorized_info(call)
     body = call.body()
     if len(body) > POLICY_BYTES_MAX:
@@ -36,7 +36,7 @@ def put(call: Call) -> Response:
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def _check_denied_accounts(call: Call, policy: Policy) -> None:
+def _check_denied_accounts(call: S3Call, policy: AccessPolicy) -> None:
     """Raises S3Error for a Deny that uses an account's Swift name, such as AUTH_test, which matches no user."""
     prefix = call.account.removesuffix(call.owner)
     for statement in policy.statements:
@@ -46,7 +46,7 @@ def _check_denied_accounts(call: Call, policy: Policy) -> None:
                 raise S3Error("MalformedPolicy", why)
 
 
-def get(call: Call) -> Response:
+def get(call: S3Call) -> Response:
     try:
         text = joined(POLICY, authorized_info(call).sysmeta)
     except ValueError:
@@ -56,18 +56,18 @@ def get(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, text.encode())
 
 
-def _no_policy(call: Call) -> S3Error:
+def _no_policy(call: S3Call) -> S3Error:
     return S3Error("NoSuchBucketPolicy", fields={"BucketName": call.bucket})
 
 
-def delete(call: Call) -> Response:
+def delete(call: S3Call) -> Response:
     info = authorized_info(call)
     if POLICY in info.sysmeta:
         store_text(call, POLICY, "", info)
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def status(call: Call) -> Response:
+def status(call: S3Call) -> Response:
     """Reports whether the policy or the ACL makes the bucket public. As in AWS, a missing policy is an error."""
     info = authorized_info(call)
     access = access_of(call, info)

@@ -7,14 +7,14 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.settings import authorized_info, store
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 
 _XML = "application/xml"
 
 
-def put_block(call: Call) -> Response:
+def put_block(call: S3Call) -> Response:
     authorized_info(call)
     content = parsed(call.body(), "PublicAccessBlockConfiguration")
     values = {name: (text_in(content, name) or "false").lower() for name in BLOCKS}
@@ -24,7 +24,7 @@ def put_block(call: Call) -> Response:
     return Response(HTTPStatus.OK)
 
 
-def get_block(call: Call) -> Response:
+def get_block(call: S3Call) -> Response:
     stored = authorized_info(call).sysmeta.get(BLOCK)
     if not stored:
         raise S3Error("NoSuchPublicAccessBlockConfiguration", fields={"BucketName": call.bucket})
@@ -33,13 +33,13 @@ def get_block(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": _XML}, content)
 
 
-def delete_block(call: Call) -> Response:
+def delete_block(call: S3Call) -> Response:
     if authorized_info(call).sysmeta.get(BLOCK):
         store(call, {BLOCK: ""})
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def put_ownership(call: Call) -> Response:
+def put_ownership(call: S3Call) -> Response:
     info = authorized_info(call)
     rules = parsed(call.body(), "OwnershipControls").findall("Rule")
     ownership = text_in(rules[0], "ObjectOwnership") if len(rules) == 1 else None
@@ -51,7 +51,7 @@ def put_ownership(call: Call) -> Response:
     return Response(HTTPStatus.OK)
 
 
-def get_ownership(call: Call) -> Response:
+def get_ownership(call: S3Call) -> Response:
     stored = authorized_info(call).sysmeta.get(OWNERSHIP)
     if not stored:
         raise S3Error("OwnershipControlsNotFoundError", fields={"BucketName": call.bucket})
@@ -59,7 +59,7 @@ def get_ownership(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": _XML}, content)
 
 
-def delete_ownership(call: Call) -> Response:
+def delete_ownership(call: S3Call) -> Response:
     if authorized_info(call).sysmeta.get(OWNERSHIP):
         store(call, {OWNERSHIP: ""})
     return Response(HTTPStatus.NO_CONTENT)

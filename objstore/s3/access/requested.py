@@ -11,7 +11,7 @@ from objstore.authz.s3_acl import GRANTS_MAX, GROUPS, PERMISSIONS, Grant, Grants
 from objstore.core.http.headers import environ_key
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import INFO, InfoService
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 
@@ -33,12 +33,12 @@ STORED_CHARACTERS_MAX = 8000
 """The maximum length of a stored ACL, which must fit into one header value."""
 
 
-def has_headers(call: Call) -> bool:
+def has_headers(call: S3Call) -> bool:
     return _CANNED in call.environ or not _GRANTS.keys().isdisjoint(call.environ)
 
 
 def of_headers(
-    call: Call, owner: str, bucket_owner: str, canned: Collection[str], current: Grants | None = None
+    call: S3Call, owner: str, bucket_owner: str, canned: Collection[str], current: Grants | None = None
 ) -> Grants | None:
     """Returns the ACL in the request's headers, or None if they specify none. Raises S3Error.
 
@@ -61,7 +61,7 @@ def of_headers(
     return wanted
 
 
-def check_grantees(call: Call, wanted: Grants, current: Grants | None) -> None:
+def check_grantees(call: S3Call, wanted: Grants, current: Grants | None) -> None:
     """Raises S3Error for a new grant to an unknown account: the access would go to any account that gets this name.
 
     An account is known if it has users or storage. Anonymous clients are not told which accounts exist."""
@@ -76,7 +76,7 @@ def check_grantees(call: Call, wanted: Grants, current: Grants | None) -> None:
             raise S3Error("InvalidArgument", f"Invalid id: there is no account {name[:128]!r}.", fields)
 
 
-def _has_storage(call: Call, account: str) -> bool:
+def _has_storage(call: S3Call, account: str) -> bool:
     """Raises S3Error if the account servers do not respond."""
     if "/" in account or not account.isprintable() or len(account.encode()) > _ACCOUNT_BYTES_MAX:
         return False

@@ -9,13 +9,13 @@ from objstore.authz.s3_acl import Grants
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import cut
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
 
 _PREFIX = "x-container-sysmeta-"
 
 
-def authorized_info(call: Call) -> ContainerInfo:
+def authorized_info(call: S3Call) -> ContainerInfo:
     """Authorizes the client's operation, then returns fresh information about the bucket. Raises S3Error."""
     response = call.ask("HEAD")
     if not response.is_success:
@@ -24,11 +24,11 @@ def authorized_info(call: Call) -> ContainerInfo:
     return call.info(call.account, call.bucket, fresh=True)
 
 
-def access_of(call: Call, info: ContainerInfo) -> BucketAccess:
+def access_of(call: S3Call, info: ContainerInfo) -> BucketAccess:
     return bucket_access(info.sysmeta, call.bucket) or BucketAccess()
 
 
-def store(call: Call, values: Mapping[str, str], headers: Mapping[str, str] | None = None) -> None:
+def store(call: S3Call, values: Mapping[str, str], headers: Mapping[str, str] | None = None) -> None:
     """Updates the bucket's system metadata. Raises S3Error.
 
     values: System metadata by lower-case name. An empty value removes the item.
@@ -41,7 +41,7 @@ def store(call: Call, values: Mapping[str, str], headers: Mapping[str, str] | No
     response.discard()
 
 
-def store_text(call: Call, name: str, text: str, info: ContainerInfo) -> None:
+def store_text(call: S3Call, name: str, text: str, info: ContainerInfo) -> None:
     """Stores a long text in pieces, and removes the pieces of the previous text that info shows to be left over."""
     pieces = pieces_of(name, text)
     left = {old: "" for old in info.sysmeta if old.startswith(f"{name}-") and old not in pieces}

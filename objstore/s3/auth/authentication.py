@@ -14,7 +14,7 @@ from email.utils import parsedate_to_datetime
 from functools import lru_cache
 from typing import NamedTuple
 
-from objstore.authz.access_keys import AccessKey, AccessKeys, UsersAway
+from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
@@ -25,7 +25,7 @@ from objstore.s3.auth.payload import (
     IS_DIGEST,
     SIGNED_CHUNKS,
     UNSIGNED,
-    Chunks,
+    AwsChunkedReader,
     ChunkSigner,
     Payload,
 )
@@ -39,7 +39,7 @@ _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
 
 
-class Signed(NamedTuple):
+class VerifiedSignature(NamedTuple):
     """A verified signature.
 
     content: The signed x-amz-content-sha256: the SHA-256 of the body, or the name of a transfer mode.
@@ -66,7 +66,9 @@ class Authentication:
         self._accepts_v2_urls = settings.allow_signature_v2 is not False
         self._accepts_v2_headers = settings.allow_signature_v2 is True
 
-    def signed(self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None) -> Signed:
+    def signed(
+        self, environ: Environ, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
+    ) -> VerifiedSignature:
         """Verifies a signed request, and adds the x-amz-* parameters of its query to its headers. Raises S3Error."""
         authorization: str = environ.get("HTTP_AUTHORIZATION", "")
         if not authorization.startswith(("AWS4-", signature_v2.PREFIX)):
@@ -103,7 +105,9 @@ class Authentication:
         key = self._find_key(key_id) if key_id else None
         return None if key is None else key.account
 
-    def _version_4(self, environ: Environ, claim: signature_v4.Claim, now_s: float, *, content: str = "") -> Signed:
+    def _version_4(
+        self, environ: Environ, claim: signature_v4.ClaimV4, now_s: float, *, content: str = ""
+    ) -> VerifiedSignature:
         """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
         self._check_time(claim, now_s)
         if self._checks_region and claim.region != self._region:
@@ -118,9 +122,9 @@ class Authentication:
         if content in SIGNED_CHUNKS:
             chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)
             signer = ChunkSigner(chunk_key, claim.stamp, claim.scope, claim.signature)
-        return Signed(key, content, signer, claim.region, is_url=claim.lifetime_s is not None)
+        return VerifiedSignature(key, content, signer, claim.region, is_url=claim.lifetime_s is not None)
 
-    def _check_time(self, claim: signature_v4.Claim, now_s: float) -> None:
+    def _check_time(self, claim: signature_v4.ClaimV4, now_s: float) -> None:
         at_s = _seconds(claim.stamp)
         if claim.lifetime_s is None:
             self._check_skew(at_s, now_s)
@@ -138,7 +142,7 @@ class Authentication:
 
     def _version_2(
         self, environ: Environ, authorization: str, query: Mapping[str, str], now_s: float, bucket_of_host: str | None
-    ) -> Signed:
+    ) -> VerifiedSignature:
         if authorization:
             claim = signature_v2.claim_of_header(authorization)
             text = environ.get("HTTP_X_AMZ_DATE") or environ.get("HTTP_DATE", "")
@@ -164,7 +168,7 @@ class Authentication:
         content = _content(environ, is_required=False)
         if content in SIGNED_CHUNKS:
             raise S3Error("InvalidRequest", "A body in signed chunks requires signature version 4.")
-        return Signed(key, content, version=signature_v2.VERSION, is_url=not authorization)
+        return VerifiedSignature(key, content, version=signature_v2.VERSION, is_url=not authorization)
 
     def _key(self, key_id: str, token: str | None, now_s: float) -> AccessKey:
         """Returns the access key with this id. A temporary key is valid only with its token. Raises S3Error."""
@@ -191,7 +195,7 @@ class Authentication:
     def _find_key(self, key_id: str) -> AccessKey | None:
         try:
             return self._keys.find(key_id)
-        except UsersAway:
+        except UserDirectoryUnavailable:
             raise S3Error("ServiceUnavailable", "The access key could not be looked up. Try again.") from None
 
 
@@ -210,7 +214,7 @@ def _content(environ: Environ, *, is_required: bool) -> str:
     raise S3Error("InvalidArgument", message)
 
 
-def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
+def payload_of(environ: Environ, signed: VerifiedSignature | None) -> Payload | None:
     """Returns the reader that verifies the request's body, or None if there is nothing to verify. Raises S3Error."""
     content = signed.content if signed is not None else _content(environ, is_required=False)
     if content == EMPTY_SHA256 and environ.get("CONTENT_LENGTH", "") in ("", "0"):
@@ -226,7 +230,7 @@ def payload_of(environ: Environ, signed: Signed | None) -> Payload | None:
         environ.pop("HTTP_TRANSFER_ENCODING", None)
         signer = signed.signer if signed is not None else None
         return Payload(
-            source, size=int(length[:18]), checksum=checksum, trailing=trailing, chunks=Chunks(source, signer)
+            source, size=int(length[:18]), checksum=checksum, trailing=trailing, chunks=AwsChunkedReader(source, signer)
         )
     sha256 = content if IS_DIGEST(content) else ""
     return Payload(source, sha256=sha256, checksum=checksum) if sha256 or checksum is not None else None

@@ -66,7 +66,7 @@ class _Broken(BadRequest):
     """Aborts a read. The S3 error is in Payload.problem."""
 
 
-class Source(Protocol):
+class PayloadSource(Protocol):
     """The stream that a Payload reads: a client's body, or the body of a copy source."""
 
     def read(self, size: int = -1) -> bytes: ...
@@ -86,13 +86,13 @@ class Payload:
 
     def __init__(
         self,
-        source: Source,
+        source: PayloadSource,
         *,
         size: int | None = None,
         sha256: str = "",
         checksum: Checksum | None = None,
         trailing: str | None = None,
-        chunks: Chunks | None = None,
+        chunks: AwsChunkedReader | None = None,
     ) -> None:
         """Takes the claims that the body must satisfy.
 
@@ -234,7 +234,7 @@ class Payload:
             environ[UPLOAD_FOOTERS] = self
 
 
-class Chunks:
+class AwsChunkedReader:
     """A decoder for the `aws-chunked` framing.
 
     Each chunk is `<size in hex>[;chunk-signature=…] CRLF <bytes> CRLF`. A chunk of size 0 and the trailers end the

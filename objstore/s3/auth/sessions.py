@@ -20,7 +20,7 @@ from functools import lru_cache
 
 from cryptography.fernet import Fernet, InvalidToken
 
-from objstore.authz.access_keys import AccessKey, Session
+from objstore.authz.access_keys import AccessKey, CredentialSession
 from objstore.authz.policy.document import stored_session_policy
 from objstore.http.wsgi.environ import SESSION, Environ
 
@@ -33,7 +33,7 @@ class TemporaryKey:
     id: str
     secret: str = field(repr=False)
     token: str = field(repr=False)
-    session: Session
+    session: CredentialSession
 
 
 def issue(key: AccessKey, began_s: int, until_s: int, name: str = "", policy: str = "") -> TemporaryKey:
@@ -86,7 +86,7 @@ def _read(token: str, sealing_key: bytes) -> TemporaryKey:
         base64.b32encode(hmac.digest(sealing_key, f"{purpose}\0{token}".encode(), "sha256")[:size]).decode()
         for purpose, size in (("id", _ID_BYTES), ("secret", _SECRET_BYTES))
     )
-    session = Session(content["from"], content["until"], content["name"], policy)
+    session = CredentialSession(content["from"], content["until"], content["name"], policy)
     return TemporaryKey(_ID_PREFIX + id_.rstrip("=")[:17], secret.lower(), token, session)
 
 

@@ -29,7 +29,7 @@ could append `&ownershipControls` and run another operation with the signer's ri
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class ClaimV2:
     """The unverified signature fields of a request.
 
     key_id, signature: WSGI strings.
@@ -41,23 +41,23 @@ class Claim:
     expires: str | None = None
 
 
-def claim_of_header(authorization: str) -> Claim:
+def claim_of_header(authorization: str) -> ClaimV2:
     """Parses an Authorization header. Raises S3Error."""
     key_id, colon, found = authorization.removeprefix(PREFIX).strip().rpartition(":")
     if not (colon and key_id and found):
         raise S3Error("InvalidArgument", "The Authorization header must have the form AWS KEY:SIGNATURE.")
-    return Claim(key_id, found)
+    return ClaimV2(key_id, found)
 
 
-def claim_of_query(parameters: Mapping[str, str]) -> Claim:
+def claim_of_query(parameters: Mapping[str, str]) -> ClaimV2:
     """Parses the query parameters of a presigned URL, given as text. Raises S3Error."""
     missing = [name for name in ("AWSAccessKeyId", "Signature", "Expires") if not parameters.get(name)]
     if missing:
         raise S3Error("AccessDenied", f"{missing[0]} is missing from the signed URL.")
-    return Claim(wsgi_of(parameters["AWSAccessKeyId"]), wsgi_of(parameters["Signature"]), parameters["Expires"])
+    return ClaimV2(wsgi_of(parameters["AWSAccessKeyId"]), wsgi_of(parameters["Signature"]), parameters["Expires"])
 
 
-def string_to_sign(claim: Claim, environ: MutableMapping[str, Any], raw_path: str) -> str:
+def string_to_sign(claim: ClaimV2, environ: MutableMapping[str, Any], raw_path: str) -> str:
     """Returns the string to sign. raw_path is path-style, as the client sent it. Raises S3Error for an ambiguous
     query."""
     amz = {signed_name(key): value for key, value in environ.items() if key.startswith("HTTP_X_AMZ_")}

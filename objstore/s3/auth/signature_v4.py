@@ -33,7 +33,7 @@ _FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
 _ONE_BLANK = re.compile(r"[ \t]+")
 
 
-class Claim(NamedTuple):
+class ClaimV4(NamedTuple):
     """The unverified signature fields of a request.
 
     stamp: The time of signing, as YYYYMMDDTHHMMSSZ.
@@ -55,7 +55,7 @@ class Claim(NamedTuple):
         return f"{self.date}/{self.region}/{self.service}/aws4_request"
 
 
-def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str = "s3") -> Claim:
+def claim_of_header(authorization: str, environ: Mapping[str, Any], service: str = "s3") -> ClaimV4:
     """Parses an Authorization header. Raises S3Error."""
     fields, _, found = authorization.partition("Signature=")
     found, _, rest = found.partition(",")
@@ -85,7 +85,7 @@ def _credential_and_headers(text: str) -> tuple[str, str]:
     return parameters["Credential"], parameters["SignedHeaders"].lower()
 
 
-def claim_of_query(query: Mapping[str, str]) -> Claim:
+def claim_of_query(query: Mapping[str, str]) -> ClaimV4:
     """Parses the query parameters of a presigned URL, given as text. Raises S3Error."""
     # The signature covers bytes, so the values are converted to WSGI strings like those of headers.
     parameters = {name: wsgi_of(value) for name, value in query.items() if name.startswith("X-Amz-")}
@@ -108,7 +108,7 @@ def claim_of_query(query: Mapping[str, str]) -> Claim:
 
 def _claim(
     credential: str, signed_headers: str, signature: str, stamp: str, lifetime_s: int | None, service: str = "s3"
-) -> Claim:
+) -> ClaimV4:
     code = "AuthorizationHeaderMalformed" if lifetime_s is None else "AuthorizationQueryParametersError"
     # The id itself may have a slash; the other four have none.
     parts = credential.rsplit("/", 4)
@@ -119,7 +119,7 @@ def _claim(
         raise S3Error("AccessDenied", "The request requires an X-Amz-Date (YYYYMMDDTHHMMSSZ) or Date header.")
     if stamp[:8] != date:
         raise S3Error(code, f"The credential has the date {date}, but the request has the date {stamp[:8]}.")
-    return Claim(key_id, date, region, tuple(signed_headers.split(";")), signature, stamp, lifetime_s, service)
+    return ClaimV4(key_id, date, region, tuple(signed_headers.split(";")), signature, stamp, lifetime_s, service)
 
 
 def _stamp_of_date(text: str) -> str:
@@ -130,7 +130,7 @@ def _stamp_of_date(text: str) -> str:
         return ""
 
 
-def canonical_request(claim: Claim, environ: MutableMapping[str, Any], payload_hash: str) -> str:
+def canonical_request(claim: ClaimV4, environ: MutableMapping[str, Any], payload_hash: str) -> str:
     """Returns the canonical request. Raises S3Error if Host or an x-amz-* header is not signed."""
     signed = _keys_of(claim.signed_headers)
     if "HTTP_HOST" not in signed:
@@ -154,12 +154,12 @@ def canonical_request(claim: Claim, environ: MutableMapping[str, Any], payload_h
     )
 
 
-def string_to_sign(claim: Claim, canonical: str) -> str:
+def string_to_sign(claim: ClaimV4, canonical: str) -> str:
     digest = hashlib.sha256(canonical.encode("latin-1")).hexdigest()
     return f"{ALGORITHM}\n{claim.stamp}\n{claim.scope}\n{digest}"
 
 
-def signature(secret: str, claim: Claim, text: str) -> str:
+def signature(secret: str, claim: ClaimV4, text: str) -> str:
     return hmac.digest(signing_key(secret, claim.date, claim.region, claim.service), text.encode(), "sha256").hex()
 
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from objstore.core.uploads import PART_NUMBER_MAX, UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
-from objstore.s3.call import VERSION_ID, Call, query_of_version
-from objstore.s3.operations.multipart.upload import Upload
+from objstore.s3.call import VERSION_ID, S3Call, query_of_version
+from objstore.s3.operations.multipart.upload import MultipartUpload
 from objstore.s3.protocol import checksums, etags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
@@ -19,7 +19,7 @@ _HEADER = "x-amz-object-attributes"
 _NAMES = frozenset({"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"})
 
 
-def read(call: Call) -> Response:
+def read(call: S3Call) -> Response:
     requested = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
     if not requested or requested - _NAMES:
         raise S3Error("InvalidArgument", f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}.")
@@ -47,7 +47,7 @@ def read(call: Call) -> Response:
     return Response(HTTPStatus.OK, headers, document("GetObjectAttributesResponse", content))
 
 
-def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bool) -> list[tuple[str, Content]]:
+def _parts(call: S3Call, inner: Mapping[str, str], etag: str, *, has_checksums: bool) -> list[tuple[str, Content]]:
     """Returns the content of the ObjectParts element.
 
     has_checksums: Whether the client chose a checksum algorithm for the upload. If so, each part is listed with its
@@ -55,7 +55,7 @@ def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bo
     """
     limit = _number(call, "x-amz-max-parts", call.settings.max_parts_listing)
     marker = _number(call, "x-amz-part-number-marker", 0)
-    found = Upload(call, inner[UPLOAD_ID], is_authorized=True).parts(marker, limit + 1)
+    found = MultipartUpload(call, inner[UPLOAD_ID], is_authorized=True).parts(marker, limit + 1)
     shown, is_truncated = found[:limit], 0 < limit < len(found)
     content: list[tuple[str, Content]] = [
         ("PartsCount", etags.part_count(etag)),
@@ -72,7 +72,7 @@ def _parts(call: Call, inner: Mapping[str, str], etag: str, *, has_checksums: bo
     return content
 
 
-def _number(call: Call, name: str, default: int) -> int:
+def _number(call: S3Call, name: str, default: int) -> int:
     """Returns the number in a request header, capped at its limit, or the default. Raises S3Error."""
     text = call.header(name)
     if text is None:

@@ -12,11 +12,11 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.access.initial import new_bucket_headers
 from objstore.s3.access.settings import pieces_of
 from objstore.s3.actions import amend
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
-from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import check_new_bucket
 from objstore.s3.protocol.times import shown_time
 
@@ -25,7 +25,7 @@ DEFAULT_LOCATION = "us-east-1"
 _BUCKETS_MAX = 10_000
 
 
-def list_buckets(call: Call) -> Response:
+def list_buckets(call: S3Call) -> Response:
     if call.signed is None:
         raise S3Error("AccessDenied")
     max_buckets = call.query.get("max-buckets") or str(_BUCKETS_MAX)
@@ -35,7 +35,7 @@ def list_buckets(call: Call) -> Response:
     prefix = call.query.get("prefix", "")
     marker = call.query.get("continuation-token", "")
     query = f"format=json&limit={min(limit + 1, _BUCKETS_MAX)}&prefix={quoted(prefix)}&marker={quoted(marker)}"
-    response = call.ask_account("GET", query=query)
+    response = call.request_account("GET", query=query)
     if response.status == HTTPStatus.NOT_FOUND:
         response.discard()
         rows = []
@@ -61,7 +61,7 @@ def list_buckets(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": XML}, document("ListAllMyBucketsResult", content))
 
 
-def create(call: Call) -> Response:
+def create(call: S3Call) -> Response:
     if call.signed is None:
         raise S3Error("AccessDenied")
     bucket, account = call.bucket, call.signed.key.account
@@ -88,12 +88,12 @@ def create(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"location": f"/{bucket}"})
 
 
-def _configured(call: Call, body: bytes) -> dict[str, str]:
+def _configured(call: S3Call, body: bytes) -> dict[str, str]:
     """Returns the system metadata that the body of a CreateBucket request specifies. Raises S3Error."""
     configuration = parsed(body, "CreateBucketConfiguration")
     others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
     if others:
-        raise unserved(f"{', '.join(others)} in CreateBucketConfiguration")
+        raise not_implemented(f"{', '.join(others)} in CreateBucketConfiguration")
     location = text_in(configuration, "LocationConstraint") or ""
     _check_location(call, location)
     sets = configuration.findall("Tags")
@@ -105,7 +105,7 @@ def _configured(call: Call, body: bytes) -> dict[str, str]:
     return pieces_of(tags.OF_BUCKET, tags.text(bucket_tags)) if bucket_tags else {}
 
 
-def _check_rights(call: Call, account: str) -> None:
+def _check_rights(call: S3Call, account: str) -> None:
     """Raises S3Error if the client is not permitted to create the bucket, which already exists."""
     response = call.ask("HEAD", account=account)
     if not response.is_success:
@@ -113,7 +113,7 @@ def _check_rights(call: Call, account: str) -> None:
     response.discard()
 
 
-def _check_location(call: Call, location: str) -> None:
+def _check_location(call: S3Call, location: str) -> None:
     """Raises S3Error unless the location is the store's region or the region that the client signed for.
 
     Clients create buckets in the region that they are configured for, and by default a signature may name any region.
@@ -124,7 +124,7 @@ def _check_location(call: Call, location: str) -> None:
         raise S3Error("IllegalLocationConstraintException", f"The region is {known}, not {location[:64]!r}.")
 
 
-def head(call: Call) -> Response:
+def head(call: S3Call) -> Response:
     response = call.ask("HEAD")
     if not response.is_success:
         raise call.failure(response)
@@ -132,7 +132,7 @@ def head(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"x-amz-bucket-region": call.settings.location, "content-type": XML})
 
 
-def delete(call: Call) -> Response:
+def delete(call: S3Call) -> Response:
     account = call.account
     response = call.ask("DELETE")
     if response.status == HTTPStatus.CONFLICT:
@@ -147,7 +147,7 @@ def delete(call: Call) -> Response:
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def location(call: Call) -> Response:
+def location(call: S3Call) -> Response:
     response = call.ask("HEAD")
     if not response.is_success:
         raise call.failure(response)

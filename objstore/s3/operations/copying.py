@@ -13,9 +13,9 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.actions import parse_copy_source
-from objstore.s3.call import Call, written_version
+from objstore.s3.call import S3Call, written_version
 from objstore.s3.conditions import WriteCondition
-from objstore.s3.heartbeat import patient
+from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
@@ -48,7 +48,7 @@ class CopySource:
     version: str | None
 
     @classmethod
-    def of(cls, call: Call) -> CopySource:
+    def of(cls, call: S3Call) -> CopySource:
         """Parses x-amz-copy-source, which is [/]bucket/key[?versionId=…], encoded as in a query. Raises S3Error."""
         bucket, key, version = parse_copy_source(call.environ[SOURCE_HEADER])
         if not bucket or not key or version == "":
@@ -67,7 +67,7 @@ class CopySource:
     def query(self) -> str:
         return "" if self.version is None else f"version-id={quote(self.version, safe='')}"
 
-    def head(self, call: Call) -> Mapping[str, str]:
+    def head(self, call: S3Call) -> Mapping[str, str]:
         """Returns the source's headers. Raises S3Error if the source is missing or a precondition on it fails."""
         conditions = {name: call.environ[key] for key, name in _CONDITIONS.items() if key in call.environ}
         if "if-match" in conditions:
@@ -87,7 +87,7 @@ class CopySource:
         return response.headers
 
 
-def copy(call: Call) -> Response:
+def copy(call: S3Call) -> Response:
     """Handles a PUT that has x-amz-copy-source."""
     source = CopySource.of(call)
     replaces = _directive(call) == "REPLACE"
@@ -95,10 +95,10 @@ def copy(call: Call) -> Response:
     if is_same and source.version is None and not replaces and "HTTP_X_AMZ_STORAGE_CLASS" not in call.environ:
         why = "To copy an object to itself, replace its metadata (x-amz-metadata-directive: REPLACE)."
         raise S3Error("InvalidRequest", why)
-    return patient(call.environ, lambda: _run_copy(call, source, replaces=replaces))
+    return with_heartbeat(call.environ, lambda: _run_copy(call, source, replaces=replaces))
 
 
-def _run_copy(call: Call, source: CopySource, *, replaces: bool) -> Response:
+def _run_copy(call: S3Call, source: CopySource, *, replaces: bool) -> Response:
     condition = WriteCondition.of(call)
     if condition is not None:
         condition.check()
@@ -117,7 +117,7 @@ def _run_copy(call: Call, source: CopySource, *, replaces: bool) -> Response:
     return _response(call, source, found, response, checksum)
 
 
-def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) -> Checksum | None:
+def _checksum_of_copy(call: S3Call, source: CopySource, found: Mapping[str, str]) -> Checksum | None:
     """Returns the checksum for the copy. Raises S3Error.
 
     This is the source's checksum, unless x-amz-checksum-algorithm requests a different one, which is computed by
@@ -150,7 +150,7 @@ def _checksum_of_copy(call: Call, source: CopySource, found: Mapping[str, str]) 
 
 
 def _send_copy(
-    call: Call,
+    call: S3Call,
     source: CopySource,
     found: Mapping[str, str],
     checksum: Checksum | None,
@@ -176,7 +176,7 @@ def _send_copy(
 
 
 def _response(
-    call: Call, source: CopySource, found: Mapping[str, str], response: SubResponse, checksum: Checksum | None
+    call: S3Call, source: CopySource, found: Mapping[str, str], response: SubResponse, checksum: Checksum | None
 ) -> Response:
     inner = response.headers
     headers = {"content-type": "application/xml", **written_version(inner)}
@@ -192,7 +192,7 @@ def _response(
     return Response(HTTPStatus.OK, headers, document("CopyObjectResult", content))
 
 
-def _directive(call: Call) -> str:
+def _directive(call: S3Call) -> str:
     directive: str = call.environ.get("HTTP_X_AMZ_METADATA_DIRECTIVE", "COPY")
     if directive not in ("COPY", "REPLACE"):
         raise S3Error("InvalidArgument", "x-amz-metadata-directive must be COPY or REPLACE.")

@@ -15,7 +15,7 @@ from objstore.core.long_values import joined
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, names_in, stored_rules
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
@@ -26,7 +26,7 @@ _DOCUMENT_BYTES_MAX = 64 << 10
 _LISTS = ("AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader")
 
 
-def put(call: Call) -> Response:
+def put(call: S3Call) -> Response:
     info = authorized_info(call)
     listed = parsed(call.body(_DOCUMENT_BYTES_MAX), "CORSConfiguration").findall("CORSRule")
     if not 1 <= len(listed) <= RULES_MAX:
@@ -48,7 +48,7 @@ def put(call: Call) -> Response:
     return Response(HTTPStatus.OK)
 
 
-def get(call: Call) -> Response:
+def get(call: S3Call) -> Response:
     rules = _rules(authorized_info(call))
     if rules is None:
         raise S3Error("NoSuchCORSConfiguration", fields={"BucketName": call.bucket})
@@ -56,7 +56,7 @@ def get(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("CORSConfiguration", content))
 
 
-def delete(call: Call) -> Response:
+def delete(call: S3Call) -> Response:
     info = authorized_info(call)
     if STORED in info.sysmeta:
         store_text(call, STORED, "", info)
@@ -71,7 +71,7 @@ def _shown(rule: CorsRule) -> list[tuple[str, Content]]:
     return found
 
 
-def preflight(call: Call, account: str | None) -> Response:
+def preflight(call: S3Call, account: str | None) -> Response:
     """Handles OPTIONS, which is never signed and reports whether the actual request would be allowed.
 
     account: The account that a presigned URL names, whose own containers take precedence. None for other URLs.
@@ -94,7 +94,7 @@ def preflight(call: Call, account: str | None) -> Response:
     return Response(HTTPStatus.OK, rule.answer(origin, headers))
 
 
-def with_cors_headers(call: Call, operation: Callable[[Call], Response]) -> Response:
+def with_cors_headers(call: S3Call, operation: Callable[[S3Call], Response]) -> Response:
     """Runs the operation and adds the CORS headers to its response, or to the S3Error that it raises."""
     try:
         response = operation(call)
@@ -105,7 +105,7 @@ def with_cors_headers(call: Call, operation: Callable[[Call], Response]) -> Resp
     return response
 
 
-def _cors_headers(call: Call) -> dict[str, str]:
+def _cors_headers(call: S3Call) -> dict[str, str]:
     origin = call.header("origin")
     if not origin or call.target.bucket is None:
         return {}
@@ -125,7 +125,7 @@ def _rules(info: ContainerInfo) -> CorsRules | None:
     return None if text is None else stored_rules(text)
 
 
-OPERATIONS: dict[tuple[str, str, str], Callable[[Call], Response]] = {
+OPERATIONS: dict[tuple[str, str, str], Callable[[S3Call], Response]] = {
     ("PUT", "bucket", "cors"): put,
     ("GET", "bucket", "cors"): get,
     ("DELETE", "bucket", "cors"): delete,

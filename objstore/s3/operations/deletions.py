@@ -13,13 +13,13 @@ from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, DELETE_MARKER
 from objstore.http.wsgi.response import Response
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
-from objstore.s3.call import VERSION_ID, Call, query_of_version
+from objstore.s3.call import VERSION_ID, S3Call, query_of_version
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
-from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import KEY_BYTES_MAX
 from objstore.s3.protocol.times import modified
 
@@ -27,7 +27,7 @@ _SIZE_DIGITS_MAX = 19
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class DeleteCondition:
     """The conditions of a deletion, as the client wrote them; None for one that is not set.
 
     The ETag is compared with the current version, as AWS documents. The size and the time are compared with the version
@@ -57,16 +57,16 @@ class Condition:
 
 
 @dataclass(frozen=True, slots=True)
-class Doomed:
+class DeleteTarget:
     """An object or version to delete. A version_id of None selects the current version."""
 
     key: str
     version_id: str | None
-    condition: Condition
+    condition: DeleteCondition
 
 
 @dataclass(frozen=True, slots=True)
-class Removed:
+class DeletedObject:
     """The result of a deletion.
 
     version_id: The id of the removed version or marker, or of the new marker. It is '' in an unversioned bucket.
@@ -76,7 +76,7 @@ class Removed:
     is_marker: bool
 
 
-def remove(call: Call, doomed: Doomed) -> Removed:
+def remove(call: S3Call, doomed: DeleteTarget) -> DeletedObject:
     """Deletes one object or version if its conditions hold. Raises S3Error."""
     query = query_of_version(doomed.version_id)
     condition = _Guard(call, doomed) if doomed.condition.is_any else None
@@ -95,29 +95,31 @@ def remove(call: Call, doomed: Doomed) -> Removed:
         raise call.failure(response)
     response.discard()
     headers = response.headers
-    return Removed(headers.get(VERSION_ID, ""), DELETE_MARKER in headers)
+    return DeletedObject(headers.get(VERSION_ID, ""), DELETE_MARKER in headers)
 
 
 @dataclass(frozen=True, slots=True)
-class _Guard(conditions.Condition):
+class _Guard(conditions.Precondition):
     """The precondition of a deletion.
 
     sees_markers: False for the check at commit time, when this deletion may have stored its own marker.
     """
 
-    call: Call
-    doomed: Doomed
+    call: S3Call
+    doomed: DeleteTarget
     sees_markers: bool = False
 
-    def judge(self, facts: conditions.Facts) -> None:
+    def judge(self, facts: conditions.EnvironEntries) -> None:
         condition, version_id = self.doomed.condition, self.doomed.version_id
         if version_id is None:
             self._check_version(condition, None, facts)
         else:
-            self._check_version(Condition(etag=condition.etag), None, facts)
+            self._check_version(DeleteCondition(etag=condition.etag), None, facts)
             self._check_version(replace(condition, etag=None), version_id, facts)
 
-    def _check_version(self, condition: Condition, version_id: str | None, facts: conditions.Facts) -> None:
+    def _check_version(
+        self, condition: DeleteCondition, version_id: str | None, facts: conditions.EnvironEntries
+    ) -> None:
         if not condition.is_any:
             return
         call, key = self.call, self.doomed.key
@@ -150,13 +152,13 @@ def _parse_time(text: str) -> datetime:
     return found.replace(microsecond=0) if found.tzinfo is not None else found.replace(microsecond=0, tzinfo=UTC)
 
 
-def delete(call: Call) -> Response:
+def delete(call: S3Call) -> Response:
     if call.header("if-none-match") is not None:
-        raise unserved("If-None-Match in DeleteObject")
-    condition = Condition(
+        raise not_implemented("If-None-Match in DeleteObject")
+    condition = DeleteCondition(
         call.header("if-match"), call.header("x-amz-if-match-size"), call.header("x-amz-if-match-last-modified-time")
     )
-    removed = remove(call, Doomed(call.key, call.query.get("versionId"), condition))
+    removed = remove(call, DeleteTarget(call.key, call.query.get("versionId"), condition))
     headers = {}
     if removed.version_id:
         headers["x-amz-version-id"] = removed.version_id
@@ -168,12 +170,12 @@ def delete(call: Call) -> Response:
 # DeleteObjects
 
 
-def delete_many(call: Call) -> Response:
+def delete_many(call: S3Call) -> Response:
     environ = call.environ
     if not ("HTTP_CONTENT_MD5" in environ or "HTTP_X_AMZ_TRAILER" in environ or checksums.stated(environ)):
         raise S3Error("InvalidRequest", "DeleteObjects requires a Content-MD5 or x-amz-checksum-* header.")
     body = call.body()
-    readable = control_characters.stand_in(body)
+    readable = control_characters.substitute(body)
     request = parsed(readable, "Delete")
     named = request.findall("Object")
     most = call.settings.max_multi_delete_objects
@@ -181,13 +183,13 @@ def delete_many(call: Call) -> Response:
         raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
     targets = [_parse_target(each, has_controls=readable is not body) for each in named]
     call.account_of(call.bucket)  # A missing bucket fails the whole request.
-    outcomes: dict[int, Removed | S3Error] = {}
+    outcomes: dict[int, DeletedObject | S3Error] = {}
 
     def remove_in_turn(positions: Sequence[int]) -> None:
         for position in positions:
             outcomes[position] = _outcome(call, targets[position])
 
-    several(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
+    bounded_map(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
     is_quiet = (text_in(request, "Quiet") or "").lower() == "true"
     content = [
         _shown(each, outcomes[position])
@@ -197,18 +199,20 @@ def delete_many(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("DeleteResult", content))
 
 
-def _parse_target(element: Element, *, has_controls: bool) -> Doomed:
+def _parse_target(element: Element, *, has_controls: bool) -> DeleteTarget:
     """Parses an Object element. Raises S3Error."""
     key = element.findtext("Key", "")  # White space is part of the key.
     if not key:
         raise S3Error("MalformedXML", "Every Object element must have a Key.")
-    condition = Condition(text_in(element, "ETag"), text_in(element, "Size"), text_in(element, "LastModifiedTime"))
-    return Doomed(
-        control_characters.meant(key) if has_controls else key, text_in(element, "VersionId") or None, condition
+    condition = DeleteCondition(
+        text_in(element, "ETag"), text_in(element, "Size"), text_in(element, "LastModifiedTime")
+    )
+    return DeleteTarget(
+        control_characters.restore(key) if has_controls else key, text_in(element, "VersionId") or None, condition
     )
 
 
-def _by_key(targets: Sequence[Doomed]) -> list[list[int]]:
+def _by_key(targets: Sequence[DeleteTarget]) -> list[list[int]]:
     """Groups the positions of the targets by key, oldest version first.
 
     Each group is deleted sequentially, so that no version becomes current only to be deleted next.
@@ -224,7 +228,7 @@ def _by_key(targets: Sequence[Doomed]) -> list[list[int]]:
     return [sorted(group, key=age) for group in groups.values()]
 
 
-def _outcome(call: Call, target: Doomed) -> Removed | S3Error:
+def _outcome(call: S3Call, target: DeleteTarget) -> DeletedObject | S3Error:
     try:
         if len(target.key.encode()) > KEY_BYTES_MAX:
             raise S3Error("KeyTooLongError")
@@ -233,7 +237,7 @@ def _outcome(call: Call, target: Doomed) -> Removed | S3Error:
         return error
 
 
-def _shown(target: Doomed, outcome: Removed | S3Error) -> tuple[str, Content]:
+def _shown(target: DeleteTarget, outcome: DeletedObject | S3Error) -> tuple[str, Content]:
     content: list[tuple[str, Content]] = [("Key", target.key)]
     if target.version_id is not None:
         content.append(("VersionId", target.version_id))

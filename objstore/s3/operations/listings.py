@@ -17,10 +17,10 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import ListingRows, Row, rows_of
 from objstore.http.wsgi.response import Response
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.rows import Objects, objects_of, plain_objects, shown_names
+from objstore.s3.protocol.rows import ObjectColumns, objects_of, plain_objects, shown_names
 from objstore.s3.protocol.times import shown_time
 
 LISTING_BYTES_MAX = 64 << 20
@@ -29,17 +29,17 @@ _ROWS_MAX = 10_000
 Encode = Callable[[str], str]
 
 
-def list_objects(call: Call) -> Response:
+def list_objects(call: S3Call) -> Response:
     """Handles both versions of the operation. list-type=2 selects the second."""
     if call.query.get("list-type", "1") == "2":
         return _version_2(call)
     return _version_1(call)
 
 
-def _version_1(call: Call) -> Response:
+def _version_1(call: S3Call) -> Response:
     query = call.query
     marker, delimiter = query.get("marker", ""), query.get("delimiter", "")
-    page = Page.read(call, marker)
+    page = ObjectPage.read(call, marker)
     encode = page.encode
     head: list[tuple[str, Content]] = [
         ("Name", call.bucket),
@@ -55,10 +55,10 @@ def _version_1(call: Call) -> Response:
     return page.answer(head, call.owner)
 
 
-def _version_2(call: Call) -> Response:
+def _version_2(call: S3Call) -> Response:
     query = call.query
     token, after, delimiter = query.get("continuation-token"), query.get("start-after", ""), query.get("delimiter", "")
-    page = Page.read(call, _marker_of(token) if token else after)
+    page = ObjectPage.read(call, _marker_of(token) if token else after)
     encode = page.encode
     head: list[tuple[str, Content]] = [
         ("Name", call.bucket),
@@ -84,7 +84,7 @@ def _marker_of(token: str) -> str:
         raise S3Error("InvalidArgument", "The continuation token is not valid.") from None
 
 
-class Page:
+class ObjectPage:
     """One page of a listing: its objects and its common prefixes, each in order. The next page begins after `last`."""
 
     __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_encoded", "encode")
@@ -98,7 +98,7 @@ class Page:
         plain = plain_objects(listing) if isinstance(listing, str) else None
         if plain is not None:
             self.is_truncated = 0 < most < len(plain.names)
-            self.objects = Objects(*[column[:most] for column in plain])
+            self.objects = ObjectColumns(*[column[:most] for column in plain])
             self.last = self.objects.names[-1] if most else ""
             return
         rows: list[Row] = json.loads(listing) if isinstance(listing, str) else listing
@@ -109,7 +109,7 @@ class Page:
         self.last = str(rows[-1].get("name") or rows[-1].get("subdir")) if rows else ""
 
     @classmethod
-    def read(cls, call: Call, marker: str) -> Page:
+    def read(cls, call: S3Call, marker: str) -> ObjectPage:
         """Fetches the page after the marker, as the client's parameters specify it. Raises S3Error."""
         most = limit_of(call, "max-keys", min(call.settings.max_bucket_listing, _ROWS_MAX - 1))
         is_encoded = is_url_encoded(call)
@@ -122,7 +122,7 @@ class Page:
             "delimiter": delimiter,
         }
         query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-        response = call.ask("GET", query=f"format=json&{query}", facts={keys.TAKES_ROWS: True})
+        response = call.ask("GET", query=f"format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
         if not response.is_success:
             raise call.failure(response)
         is_text = not isinstance(response.body, ListingRows)
@@ -170,7 +170,7 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str:
     return "" if end < 0 else key[: end + len(delimiter)]
 
 
-def limit_of(call: Call, name: str, most: int) -> int:
+def limit_of(call: S3Call, name: str, most: int) -> int:
     """Returns the page size in the named query parameter, capped at `most`. Raises S3Error."""
     text = call.query.get(name)
     if text is None or text == "":
@@ -180,7 +180,7 @@ def limit_of(call: Call, name: str, most: int) -> int:
     return min(int(text[:10]), most)
 
 
-def is_url_encoded(call: Call) -> bool:
+def is_url_encoded(call: S3Call) -> bool:
     """Returns whether the client requests encoding-type=url. Raises S3Error for any other encoding."""
     kind = call.query.get("encoding-type")
     if kind not in (None, "", "url"):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.core.object_tags import TAGS_HEADER
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID
@@ -14,10 +14,10 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3.access.initial import new_object_headers
-from objstore.s3.call import VERSION_ID, Call, query_of_version, written_version
+from objstore.s3.call import VERSION_ID, S3Call, query_of_version, written_version
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
-from objstore.s3.operations.multipart.upload import Upload
+from objstore.s3.operations.multipart.upload import MultipartUpload
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
@@ -40,7 +40,7 @@ _DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_
 _CLASSES = ("", "STANDARD")
 
 
-def read(call: Call) -> Response:
+def read(call: S3Call) -> Response:
     """Handles GetObject and HeadObject."""
     query = version_query(call)
     part = call.query.get("partNumber")
@@ -85,13 +85,13 @@ def read(call: Call) -> Response:
     return Response(status, headers, response.body)
 
 
-def _checksum_of_part(call: Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
+def _checksum_of_part(call: S3Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
     """Returns the checksum headers for a part: the object's checksum type, and the part's value if it can be read."""
     count = etags.part_count(etags.etag_of(inner))
     part = None
     if UPLOAD_ID in inner:
         with suppress(S3Error):  # The body is already open, and the read does not depend on the checksum.
-            part = Upload(call, inner[UPLOAD_ID], is_authorized=True).completed_part(position, count)
+            part = MultipartUpload(call, inner[UPLOAD_ID], is_authorized=True).completed_part(position, count)
     if part is None or part.checksum is None or str(part.size) != inner.get("content-length"):
         return {f"{checksums.HEADER}type": whole.type}
     return replace(part.checksum, type=whole.type).headers
@@ -109,17 +109,17 @@ def _only_part(number: str, response: SubResponse, headers: dict[str, str]) -> i
     headers["x-amz-mp-parts-count"] = "1"
     if not size:
         return HTTPStatus.OK
-    headers["content-range"] = Span(0, size).content_range(size)
+    headers["content-range"] = ByteSpan(0, size).content_range(size)
     return HTTPStatus.PARTIAL_CONTENT
 
 
-def check_storage_class(call: Call) -> None:
+def check_storage_class(call: S3Call) -> None:
     """Raises S3Error for a storage class other than STANDARD."""
     if call.environ.get("HTTP_X_AMZ_STORAGE_CLASS", "") not in _CLASSES:
         raise S3Error("InvalidStorageClass")
 
 
-def put(call: Call) -> Response:
+def put(call: S3Call) -> Response:
     check_storage_class(call)
     if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
         raise S3Error("MissingContentLength")
@@ -146,7 +146,7 @@ def put(call: Call) -> Response:
     return Response(HTTPStatus.OK, shown)
 
 
-def version_query(call: Call) -> str:
+def version_query(call: S3Call) -> str:
     """Returns the Swift API query for the version that the client names. Raises S3Error."""
     return query_of_version(call.query.get("versionId"))
 
@@ -157,7 +157,7 @@ def expiration(delete_at: str) -> str:
     return f'expiry-date="{moment}", rule-id="X-Delete-At"'
 
 
-def _override(call: Call, headers: dict[str, str]) -> None:
+def _override(call: S3Call, headers: dict[str, str]) -> None:
     for name, header in _OVERRIDES.items():
         value = call.query.get(name)
         if value is None:

@@ -59,7 +59,7 @@ class _Refused(DomainError):
         self.status = status
 
 
-def is_asked(environ: Environ) -> bool:
+def is_sts_request(environ: Environ) -> bool:
     return (
         environ["REQUEST_METHOD"] == "POST"
         and environ["PATH_INFO"] == "/"
@@ -67,7 +67,7 @@ def is_asked(environ: Environ) -> bool:
     )
 
 
-def answer(environ: Environ, authentication: Authentication, now_s: float) -> Response:
+def respond(environ: Environ, authentication: Authentication, now_s: float) -> Response:
     """Handles a request for which is_sts_request() is true."""
     request_id = environ.get(keys.TRANSACTION_ID, "")
     try:

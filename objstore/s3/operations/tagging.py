@@ -11,7 +11,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.actions import amend
-from objstore.s3.call import VERSION_ID, Call
+from objstore.s3.call import VERSION_ID, S3Call
 from objstore.s3.object_changes import change_object, head_object
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.errors import S3Error
@@ -20,33 +20,33 @@ from objstore.s3.protocol.tags import BUCKET_TAGS_MAX, OBJECT_TAGS_MAX, OF_BUCKE
 _XML = {"content-type": "application/xml"}
 
 
-def object_tags(call: Call) -> tuple[Tags, Mapping[str, str]]:
+def object_tags(call: S3Call) -> tuple[Tags, Mapping[str, str]]:
     """Returns the object's tags and its headers. Raises S3Error."""
     headers = head_object(call)
     return tags.load(headers), headers
 
 
-def read_object(call: Call) -> Response:
+def read_object(call: S3Call) -> Response:
     found, headers = object_tags(call)
     return Response(HTTPStatus.OK, _XML | _version(headers), tags.shown(found))
 
 
-def write_object(call: Call) -> Response:
+def write_object(call: S3Call) -> Response:
     headers = replace_object_tags(call, tags.of_document(call.body(), OBJECT_TAGS_MAX))
     return Response(HTTPStatus.OK, _version(headers))
 
 
-def delete_object(call: Call) -> Response:
+def delete_object(call: S3Call) -> Response:
     return Response(HTTPStatus.NO_CONTENT, _version(_change_object(call, {})))
 
 
-def replace_object_tags(call: Call, wanted: Tags) -> Mapping[str, str]:
+def replace_object_tags(call: S3Call, wanted: Tags) -> Mapping[str, str]:
     """Replaces the object's tags and returns its previous headers. Raises S3Error."""
     amend(call.environ, tag_values(wanted.items()))
     return _change_object(call, wanted)
 
 
-def _change_object(call: Call, wanted: Tags) -> Mapping[str, str]:
+def _change_object(call: S3Call, wanted: Tags) -> Mapping[str, str]:
     headers = head_object(call)
     response = change_object(call, headers, lambda found: tags.stored(wanted, found))
     if not response.is_success:
@@ -59,36 +59,36 @@ def _version(headers: Mapping[str, str]) -> dict[str, str]:
     return {"x-amz-version-id": headers[VERSION_ID]} if VERSION_ID in headers else {}
 
 
-def bucket_tags(call: Call) -> Tags | None:
+def bucket_tags(call: S3Call) -> Tags | None:
     """Returns the bucket's tags, or None if it has none. Raises S3Error."""
     text = joined(OF_BUCKET, authorized_info(call).sysmeta)
     return None if text is None else tags.of_text(text)
 
 
-def read_bucket(call: Call) -> Response:
+def read_bucket(call: S3Call) -> Response:
     found = bucket_tags(call)
     if found is None:
         raise S3Error("NoSuchTagSet", fields={"BucketName": call.bucket})
     return Response(HTTPStatus.OK, _XML, tags.shown(found))
 
 
-def write_bucket(call: Call) -> Response:
+def write_bucket(call: S3Call) -> Response:
     info = authorized_info(call)
     _change_bucket(call, tags.of_document(call.body(), BUCKET_TAGS_MAX), info)
     return Response(HTTPStatus.OK)
 
 
-def delete_bucket(call: Call) -> Response:
+def delete_bucket(call: S3Call) -> Response:
     replace_bucket_tags(call, {})
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def replace_bucket_tags(call: Call, wanted: Tags) -> None:
+def replace_bucket_tags(call: S3Call, wanted: Tags) -> None:
     """Replaces the bucket's tags. Raises S3Error."""
     _change_bucket(call, wanted, authorized_info(call))
 
 
-def _change_bucket(call: Call, wanted: Tags, info: ContainerInfo) -> None:
+def _change_bucket(call: S3Call, wanted: Tags, info: ContainerInfo) -> None:
     store_text(call, OF_BUCKET, tags.text(wanted), info)
 
 

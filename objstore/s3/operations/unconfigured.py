@@ -11,7 +11,7 @@ from functools import partial
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 
@@ -39,17 +39,17 @@ _LISTS = {
 """The settings of which a bucket can have many. A request names one by its id, or lists them."""
 
 
-def _missing(code: str, call: Call) -> Response:
+def _missing(code: str, call: S3Call) -> Response:
     authorized_info(call)
     raise S3Error(code, fields={"BucketName": call.bucket})
 
 
-def _empty(root: str, content: Content, call: Call) -> Response:
+def _empty(root: str, content: Content, call: S3Call) -> Response:
     authorized_info(call)
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document(root, content))
 
 
-def _one_or_all(root: str, call: Call) -> Response:
+def _one_or_all(root: str, call: S3Call) -> Response:
     if "id" in call.query:
         return _missing("NoSuchConfiguration", call)
     return _empty(root, [("IsTruncated", False)], call)

@@ -13,10 +13,10 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.response import Response
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
-from objstore.s3.protocol.errors import S3Error, unserved
+from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.etags import etag_of_row
 from objstore.s3.protocol.times import shown_time
 
@@ -26,7 +26,7 @@ _NULL = "null"
 _DELETED_TYPE = "application/x-deleted;"
 
 
-def versioning(call: Call) -> Response:
+def versioning(call: S3Call) -> Response:
     # Clients read the state right after changing it, so the newest replica is used.
     response = call.ask("HEAD", headers={"X-Newest": "true"})
     if not response.is_success:
@@ -37,10 +37,10 @@ def versioning(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("VersioningConfiguration", content))
 
 
-def switch(call: Call) -> Response:
+def switch(call: S3Call) -> Response:
     configuration = parsed(call.body(), "VersioningConfiguration")
     if text_in(configuration, "MfaDelete") not in (None, "", "Disabled"):
-        raise unserved("MfaDelete")
+        raise not_implemented("MfaDelete")
     state = text_in(configuration, "Status")
     if state is None:
         raise S3Error("IllegalVersioningConfigurationException")
@@ -49,14 +49,14 @@ def switch(call: Call) -> Response:
     response = call.ask("POST", headers={_ENABLED: _STATES[state]})
     if response.status == HTTPStatus.PRECONDITION_FAILED:
         response.discard()
-        raise unserved("versioning")
+        raise not_implemented("versioning")
     if not response.is_success:
         raise call.failure(response)
     response.discard()
     return Response(HTTPStatus.OK)
 
 
-def list_versions(call: Call) -> Response:
+def list_versions(call: S3Call) -> Response:
     query = call.query
     key_marker, id_marker = query.get("key-marker", ""), query.get("version-id-marker")
     if id_marker is not None and not key_marker:
@@ -96,11 +96,11 @@ def list_versions(call: Call) -> Response:
     return Response(HTTPStatus.OK, {"content-type": "application/xml"}, body)
 
 
-def _rows(call: Call, limit: int, prefix: str, **others: str) -> list[Row]:
+def _rows(call: S3Call, limit: int, prefix: str, **others: str) -> list[Row]:
     """Returns the rows of one page of the versions listing. Raises S3Error."""
     parameters = {"limit": str(limit), "prefix": prefix, **others}
     query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-    response = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.TAKES_ROWS: True})
+    response = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
     if response.status == HTTPStatus.BAD_REQUEST:
         response.discard()
         raise S3Error("InvalidArgument", "The version id is not valid.")
@@ -117,7 +117,7 @@ def _position_of(row: Row) -> str:
     return str(row.get("position", row["version_id"]))
 
 
-def written_at(call: Call, key: str, version_id: str) -> Timestamp:
+def written_at(call: S3Call, key: str, version_id: str) -> Timestamp:
     """Returns when a version or delete marker was written, or ZERO if the null version is gone. Raises S3Error."""
     position = _position(call, key) if version_id == _NULL else version_id
     return ZERO if position == _NULL else Timestamp.parse(position)
@@ -129,7 +129,7 @@ def _written(row: Row) -> str:
     return str(row["last_modified"]) if position == _NULL else Timestamp.parse(position).isoformat
 
 
-def _position(call: Call, key: str) -> str:
+def _position(call: S3Call, key: str) -> str:
     """Returns the position of a key's null version in the listing, or `null` if it has none."""
     position = ""
     while True:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.s3.protocol.errors import S3Error
 
 _FIRST = 0xFDD0
@@ -28,14 +28,14 @@ _SLICE_BYTES = 16 << 10
 _HAS_STAND_INS = re.compile(rb"\xef\xb7[\x90-\xaf]|&#(?:x0*fd[de]|0*6(?:49|500))", re.IGNORECASE).search
 
 
-def stand_in(body: bytes) -> bytes:
+def substitute(body: bytes) -> bytes:
     """Returns the document with its control characters substituted, or the same object if it has none.
 
     Raises S3Error if the document contains both control characters and substitutes.
     """
     if b"\0" in body:
         return body  # The document may be UTF-16, in which every ASCII letter has a NUL byte.
-    pieces, turns = [], Turns()
+    pieces, turns = [], TimeSlice()
     has_controls = has_stand_ins = False
     for piece in _slices(body):
         replaced = _REFERENCE.sub(_replacement, piece)
@@ -50,7 +50,7 @@ def stand_in(body: bytes) -> bytes:
     return b"".join(pieces) if has_controls else body
 
 
-def meant(text: str) -> str:
+def restore(text: str) -> str:
     return text.translate(_MEANT)
 
 

@@ -18,7 +18,7 @@ from typing import TypeAlias
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.s3.protocol.errors import S3Error
 
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
@@ -111,7 +111,7 @@ class _Reader:
         parser.StartElementHandler = self._start
         parser.EndElementHandler = self._end
         parser.CharacterDataHandler = self._text
-        turns = Turns()
+        turns = TimeSlice()
         for start in range(0, len(body), _SLICE_BYTES):
             if self._unreported_bytes > _MARKUP_BYTES_MAX:
                 raise S3Error("MalformedXML", f"A tag or comment is longer than {_MARKUP_BYTES_MAX} bytes.")

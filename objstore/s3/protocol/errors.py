@@ -109,6 +109,6 @@ class S3Error(DomainError):
         super().__init__(f"{code}: {self.message}")
 
 
-def unserved(what: str) -> S3Error:
+def not_implemented(what: str) -> S3Error:
     """Returns the 501 error for a subresource or header whose meaning this store would otherwise ignore."""
     return S3Error("NotImplemented", f"This store does not support {what}. Nothing was changed.")

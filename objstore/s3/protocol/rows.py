@@ -22,7 +22,7 @@ _UNESCAPED = (ascii_letters + digits + punctuation + " \n").translate(str.maketr
 _PERCENT = ord("%")
 
 
-class Objects(NamedTuple):
+class ObjectColumns(NamedTuple):
     """The columns of a page. sizes and modified are in the Swift API's format, and etags in S3's, without quotes."""
 
     sizes: Sequence[str]
@@ -31,8 +31,8 @@ class Objects(NamedTuple):
     modified: Sequence[str]
 
 
-def objects_of(rows: Sequence[Mapping[str, Any]]) -> Objects:
-    return Objects(
+def objects_of(rows: Sequence[Mapping[str, Any]]) -> ObjectColumns:
+    return ObjectColumns(
         [str(row["bytes"]) for row in rows],
         [etag_of_row(row) for row in rows],
         [row["name"] for row in rows],
@@ -40,7 +40,7 @@ def objects_of(rows: Sequence[Mapping[str, Any]]) -> Objects:
     )
 
 
-def plain_objects(text: str) -> Objects | None:
+def plain_objects(text: str) -> ObjectColumns | None:
     """Extracts the objects from a JSON listing without parsing it, or returns None if that is not possible.
 
     It is possible if every row is in the container server's plain format. Most pages are, and parsing their JSON would
@@ -59,7 +59,9 @@ def plain_objects(text: str) -> Objects | None:
     etags = pieces[5::_QUOTES]
     if ";" in "".join(etags):
         return None
-    return Objects([piece.strip(": ,") for piece in pieces[2::_QUOTES]], etags, pieces[9::_QUOTES], pieces[17::_QUOTES])
+    return ObjectColumns(
+        [piece.strip(": ,") for piece in pieces[2::_QUOTES]], etags, pieces[9::_QUOTES], pieces[17::_QUOTES]
+    )
 
 
 def shown_names(names: Sequence[str], *, is_encoded: bool) -> Sequence[str]:

@@ -15,7 +15,7 @@ from objstore.core.names import text_of
 from objstore.s3.protocol.errors import S3Error
 
 KEY_BYTES_MAX = 1024
-TAKEN = frozenset(
+RESERVED_NAMES = frozenset(
     {"auth", "console", "crossdomain.xml", "endpoints", "healthcheck", "info", "metrics", "recon", "robots.txt"}
 )
 """The first segments of other paths on this port. API versions such as v1 and v1.0 are reserved as well."""
@@ -38,14 +38,14 @@ _PREFIXES = ("xn--", "sthree-", "amzn-s3-demo-")
 _SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
 
 
-class Target(NamedTuple):
+class S3Target(NamedTuple):
     """A bucket and a key, as text. Without a key the target is the bucket, and without a bucket it is the service."""
 
     bucket: str | None = None
     key: str | None = None
 
 
-def target_of(path: str, bucket_of_host: str | None) -> Target:
+def target_of(path: str, bucket_of_host: str | None) -> S3Target:
     """Returns the target of a request. The path is a percent-decoded WSGI string. Raises S3Error."""
     try:
         text = text_of(path).removeprefix("/")
@@ -59,7 +59,7 @@ def target_of(path: str, bucket_of_host: str | None) -> Target:
         raise S3Error("KeyTooLongError")
     if "\0" in text:
         raise S3Error("InvalidURI", "Bucket names and keys must not contain a NUL character.")
-    return Target(bucket or None, key or None)
+    return S3Target(bucket or None, key or None)
 
 
 def bucket_of_host(host: str, domains: Collection[str]) -> str | None:
@@ -71,9 +71,9 @@ def bucket_of_host(host: str, domains: Collection[str]) -> str | None:
     return None
 
 
-def is_taken(name: str) -> bool:
+def is_reserved(name: str) -> bool:
     """Returns whether paths that begin with this name are reserved for something other than S3."""
-    return name in TAKEN or _VERSION.fullmatch(name) is not None
+    return name in RESERVED_NAMES or _VERSION.fullmatch(name) is not None
 
 
 def is_bucket_name(name: str) -> bool:
@@ -89,7 +89,7 @@ def is_bucket_name(name: str) -> bool:
 
 def check_new_bucket(name: str) -> None:
     """Raises S3Error if the name is reserved or is not a valid bucket name."""
-    if is_taken(name):
+    if is_reserved(name):
         raise S3Error("InvalidBucketName", f"The bucket name {name!r} is reserved. Choose a different name.")
     if not is_bucket_name(name):
         why = (

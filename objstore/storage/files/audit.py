@@ -14,19 +14,19 @@ from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing
-from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, OtherName, open_object, read_metadata
-from objstore.storage.files.resolve import File, is_rsync_temporary, resolve
-from objstore.storage.integrity import metadata_verdict
+from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, NameMismatch, open_object, read_metadata
+from objstore.storage.files.resolve import ObjectFile, is_rsync_temporary, resolve
+from objstore.storage.integrity import metadata_problem
 
 
-class Damaged(Exception):
+class AuditFailure(Exception):
     """The stored object differs from what was written.
 
     data: The .data file that was live when the corruption was found.
     reason: The text for the log.
     """
 
-    def __init__(self, data: File, reason: str) -> None:
+    def __init__(self, data: ObjectFile, reason: str) -> None:
         super().__init__(reason)
         self.data = data
         self.reason = reason
@@ -57,9 +57,9 @@ def examine(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress
         except (FileNotFoundError, OverflowMissing) as error:
             # The object was replaced after the listing. On the last attempt, an overflow file is really missing.
             if attempt == MAX_LISTINGS - 1 and isinstance(error, OverflowMissing):
-                raise Damaged(data, error.reason) from None
+                raise AuditFailure(data, error.reason) from None
         except BadMetadata as error:
-            raise Damaged(data, error.reason) from None
+            raise AuditFailure(data, error.reason) from None
     # The object is replaced faster than it can be opened, so it is in active use and needs no audit now.
     return Absent()
 
@@ -74,26 +74,28 @@ def remove_rsync_temporaries(fs: Fs, directory: str, rules: CleaningRules, age_s
     return removed
 
 
-def _opened(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, data: File) -> StoredObject | Absent:
+def _opened(
+    fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, data: ObjectFile
+) -> StoredObject | Absent:
     found = read_metadata(fs, directory, data.name)
-    reason = metadata_verdict(
+    reason = metadata_problem(
         found.headers,
         os.stat(f"{directory}/{data.name}").st_size,
         hash_of_name=_hash_of(secrets, found.name),
         directory_hash=address.hash_hex,
     )
     if reason is not None:
-        raise Damaged(data, reason)
+        raise AuditFailure(data, reason)
     try:
         return open_object(fs, directory, address._replace(name=found.name))
     except DamagedObject as error:
-        raise Damaged(data, error.reason) from None
-    except OtherName:
+        raise AuditFailure(data, error.reason) from None
+    except NameMismatch:
         # An object with the same hash has just replaced it. That is not corruption, and the next pass audits it.
         return Absent()
 
 
-def _data(directory: str) -> File | None:
+def _data(directory: str) -> ObjectFile | None:
     try:
         return resolve(os.listdir(directory)).data
     except (FileNotFoundError, NotADirectoryError):

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.resolve import File, LiveSet, is_rsync_temporary, overflow_owner, resolve
+from objstore.storage.files.resolve import LiveSet, ObjectFile, is_rsync_temporary, overflow_owner, resolve
 
 LEFTOVER_AGE_S = 86_400.0
 """The age at which a temporary file left by rsync or by a crashed writer is removed."""
@@ -28,7 +28,7 @@ class CleaningRules(NamedTuple):
     now: Timestamp
     reclaim_age_s: float
 
-    def is_reclaimable(self, file: File) -> bool:
+    def is_reclaimable(self, file: ObjectFile) -> bool:
         return (self.now.ticks - file.timestamp.ticks) / TICKS_PER_SECOND > self.reclaim_age_s
 
 
@@ -51,7 +51,7 @@ def clean(fs: Fs, directory: str, rules: CleaningRules) -> LiveSet:
     return resolve(set(live.names) - removed) if removed else live
 
 
-def _expired(live: LiveSet, rules: CleaningRules) -> list[File]:
+def _expired(live: LiveSet, rules: CleaningRules) -> list[ObjectFile]:
     """Returns the tombstones and the POSTs without data that are older than the reclaim age."""
     candidates = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
     return [file for file in candidates if file is not None and rules.is_reclaimable(file)]

@@ -12,14 +12,14 @@ from objstore.core.errors import Corrupt, NameCollision, Promised
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve, Room
+from objstore.runtime.disk.devices import NO_RESERVE, Devices, FreeSpaceTracker, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import (
     CONTENT_TYPE_TIMESTAMP,
     TIMESTAMP,
     Absent,
-    ChangeMark,
+    IntentMarker,
     StoredObject,
     Writer,
     data_headers,
@@ -28,15 +28,22 @@ from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.metadata import Metadata
-from objstore.storage.files.outbox.intent_markers import boot_id, make_mark
-from objstore.storage.files.outbox.pending import DeferredUpdate, keep
-from objstore.storage.files.promises import Admission, Machine, Promise, live_in, refuse_newer, unkept
-from objstore.storage.files.quarantine import set_aside
-from objstore.storage.files.reader import DamagedObject, OtherName, open_object
+from objstore.storage.files.outbox.intent_markers import boot_id, create_marker
+from objstore.storage.files.outbox.pending import DeferredUpdate, save_update
+from objstore.storage.files.promises import (
+    BootTime,
+    Promise,
+    WriteAdmission,
+    live_in,
+    refuse_newer,
+    unresolved_promises,
+)
+from objstore.storage.files.quarantine import move_to_quarantine
+from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
 from objstore.storage.files.resolve import LiveSet, data_name, meta_name, tombstone_name
-from objstore.storage.files.scrub import Overlooked, overlooked
-from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, DiskWriter, NamedLater, WriteSettings
-from objstore.wire.consistency.promise import Order, Unkept
+from objstore.storage.files.scrub import ScrubResult, scrub_partition
+from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, AnonymousFile, DiskWriter, WriteSettings
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 RECLAIM_AGE_S = 604_800.0
 
@@ -63,7 +70,7 @@ class DiskEngine:
         self._secrets = secrets
         self._clock = clock
         self._fs = fs or Fs()
-        self._free_space = Room(reserve)
+        self._free_space = FreeSpaceTracker(reserve)
         self._reclaim_age_s = reclaim_age_s
         self._settings = settings or WriteSettings()
 
@@ -75,7 +82,7 @@ class DiskEngine:
         except DamagedObject as error:
             self._quarantine_if(address, lambda: self._is_damaged(address))
             raise Corrupt(directory, error.reason) from None
-        except OtherName as error:
+        except NameMismatch as error:
             if self._hash_of(error.name) == address.hash_hex:
                 raise NameCollision(address.name) from None
             self._quarantine_if(address, lambda: self._is_damaged(address))
@@ -85,13 +92,13 @@ class DiskEngine:
         with disk_errors(address.device):
             return live_in(self._layout(address.device).object(address))
 
-    def check_room(self, device: str, incoming_bytes: int) -> None:
+    def check_free_space(self, device: str, incoming_bytes: int) -> None:
         self._free_space.check(self._layout(device).path, incoming_bytes)
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
         layout = self._layout(address.device)
         self._free_space.take(layout.path, size_bytes or 0)
-        file = NamedLater(self._fs, layout, address)
+        file = AnonymousFile(self._fs, layout, address)
         with disk_errors(address.device):
             try:
                 file.open()
@@ -102,7 +109,7 @@ class DiskEngine:
                 raise
         writer = DiskWriter(file, self._settings, self._rules, self._boot_time)
         if size_bytes is None or size_bytes > self._settings.past_cache_from_bytes:
-            writer.go_past_cache()
+            writer.enable_direct_io()
         return writer
 
     def store(
@@ -114,12 +121,12 @@ class DiskEngine:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         layout = self._layout(address.device)
         self._free_space.take(layout.path, len(body))
         stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
-        admission = Admission(timestamp, order, self._boot_time)
+        admission = WriteAdmission(timestamp, order, self._boot_time)
         self._write(layout, address, body, data_name(timestamp), stored, next_part_power, admission)
 
     def post(
@@ -130,13 +137,16 @@ class DiskEngine:
         content_type_timestamp: Timestamp | None,
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = {TIMESTAMP: timestamp.internal, **headers}
         if content_type_timestamp is not None:
             stored[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
         name = meta_name(timestamp, content_type_timestamp)
-        layout, admission = self._layout(address.device), Admission(timestamp, order, self._boot_time, is_post=True)
+        layout, admission = (
+            self._layout(address.device),
+            WriteAdmission(timestamp, order, self._boot_time, is_post=True),
+        )
         self._write(layout, address, b"", name, Metadata(address.name, stored), next_part_power, admission)
 
     def delete(
@@ -145,10 +155,10 @@ class DiskEngine:
         timestamp: Timestamp,
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
-        layout, admission = self._layout(address.device), Admission(timestamp, order, self._boot_time)
+        layout, admission = self._layout(address.device), WriteAdmission(timestamp, order, self._boot_time)
         self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
@@ -164,7 +174,7 @@ class DiskEngine:
                 now = self._boot_time()
                 path = layout.promise(address)
                 found = Promise.read(self._fs, path)
-                if found is not None and found.holds_off(now):
+                if found is not None and found.blocks_others(now):
                     # This also applies to an equal timestamp, which two proxies may both have chosen.
                     raise Promised(address.name, found.timestamp)
                 earlier = layout.earlier_promise(address)
@@ -183,12 +193,12 @@ class DiskEngine:
                     if found is not None and found.timestamp == timestamp:
                         self._fs.unlink(path)
 
-    def unkept(self, address: ObjectAddress) -> list[Unkept]:
+    def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         layout = self._layout(address.device)
         with disk_errors(address.device):
             # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
             last = Promise.read(self._fs, layout.promise(address))
-            return unkept(last, Promise.read(self._fs, layout.earlier_promise(address)), self._boot_time())
+            return unresolved_promises(last, Promise.read(self._fs, layout.earlier_promise(address)), self._boot_time())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         if seen is None:
@@ -230,10 +240,10 @@ class DiskEngine:
                 list_all=relist,
             )
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> Overlooked:
+    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
         with disk_errors(device):
             directory = self._layout(device).partition(policy_index, partition)
-            return overlooked(self._fs, directory, self._rules(), is_quick=is_quick)
+            return scrub_partition(self._fs, directory, self._rules(), is_quick=is_quick)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         directory = self._layout(device).partition(policy_index, partition)
@@ -245,11 +255,11 @@ class DiskEngine:
         self, device: str, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
     ) -> None:
         with disk_errors(device):
-            keep(self._fs, self._layout(device), policy_index, hash_hex, timestamp, update)
+            save_update(self._fs, self._layout(device), policy_index, hash_hex, timestamp, update)
 
-    def mark(self, device: str, since_ns: int) -> ChangeMark:
+    def mark(self, device: str, since_ns: int) -> IntentMarker:
         with disk_errors(device):
-            return make_mark(self._fs, self._layout(device), since_ns, self._boot)
+            return create_marker(self._fs, self._layout(device), since_ns, self._boot)
 
     def _write(
         self,
@@ -259,10 +269,10 @@ class DiskEngine:
         name: str,
         stored: Metadata,
         next_part_power: int | None,
-        admission: Admission,
+        admission: WriteAdmission,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
-        file = NamedLater(self._fs, layout, address)
+        file = AnonymousFile(self._fs, layout, address)
         with disk_errors(address.device):
             try:
                 # A POST or DELETE usually targets an existing object.
@@ -280,14 +290,14 @@ class DiskEngine:
     def _is_damaged(self, address: ObjectAddress) -> bool:
         try:
             found = open_object(self._fs, self._layout(address.device).object(address), address)
-        except (DamagedObject, OtherName):
+        except (DamagedObject, NameMismatch):
             return True
         if not isinstance(found, Absent):
             found.close()
         return False
 
     def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
-        return set_aside(self._fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
+        return move_to_quarantine(self._fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
 
     def _layout(self, device: str) -> DeviceLayout:
         return DeviceLayout(self._devices.path(device))
@@ -299,8 +309,8 @@ class DiskEngine:
     def _boot(self) -> str:
         return boot_id()
 
-    def _boot_time(self) -> Machine:
-        return Machine(self._boot, self._clock.monotonic())
+    def _boot_time(self) -> BootTime:
+        return BootTime(self._boot, self._clock.monotonic())
 
     def _hash_of(self, name: str) -> str:
         parts = name.split("/", 3)[1:]

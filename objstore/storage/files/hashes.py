@@ -24,9 +24,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 
 from objstore.core import pickles
-from objstore.core.change_tokens import UNSETTLED
+from objstore.core.change_tokens import UNSTABLE
 from objstore.core.timestamp import Timestamp
-from objstore.runtime.disk.change_tokens import stamp_of
+from objstore.runtime.disk.change_tokens import change_token_of
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.cleanup import CleaningRules, clean
 from objstore.storage.files.resolve import DATA, META, TOMBSTONE, LiveSet
@@ -247,7 +247,7 @@ class _Changing:
         self._lock.__exit__(None, None, None)
 
 
-def partition_stamp(directory: str, now_s: float) -> bytes:
+def partition_change_token(directory: str, now_s: float) -> bytes:
     """Returns the change token of a partition (runtime/disk/change_tokens.py). now_s is the wall-clock time.
 
     The token changes with every change that affects the suffix hashes. It is UNSTABLE while hashes.invalid is not
@@ -256,9 +256,9 @@ def partition_stamp(directory: str, now_s: float) -> bytes:
     try:
         listed = os.stat(f"{directory}/{INVALID}")
     except OSError:
-        return stamp_of(directory, now_s)
+        return change_token_of(directory, now_s)
     # The list is truncated after it has been merged into a new hashes.pkl.
-    return UNSETTLED if listed.st_size else stamp_of(directory, now_s, listed.st_ctime_ns)
+    return UNSTABLE if listed.st_size else change_token_of(directory, now_s, listed.st_ctime_ns)
 
 
 def _contains_line(lines: bytes, line: bytes) -> bool:

@@ -32,7 +32,7 @@ and small enough for ext4 with 1 KiB blocks (small file systems), where all attr
 MAX_BLOB_BYTES = 1 << 20
 """This is more than any limit of Swift allows. A longer blob is not read."""
 
-REMEMBERED_BYTES = 2048
+CACHED_BLOB_BYTES_MAX = 2048
 """Longer blobs are decoded every time. This limits the cache to 2 MiB of blobs, plus their decoded values."""
 
 _BLOB = "swift.metadata"
@@ -78,7 +78,7 @@ def decode(blob: bytes) -> Metadata:
     Unpickling is the most expensive part of opening an object, so blobs of ordinary size are cached. The result may be
     shared, and must not be modified.
     """
-    return _decode_cached(blob) if len(blob) <= REMEMBERED_BYTES else _decode(blob)
+    return _decode_cached(blob) if len(blob) <= CACHED_BLOB_BYTES_MAX else _decode(blob)
 
 
 @lru_cache(maxsize=1024)

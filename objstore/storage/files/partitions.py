@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from objstore.core.errors import LockTimeout
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.hashes import LOCK, partition_stamp
+from objstore.storage.files.hashes import LOCK, partition_change_token
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.removal import REPLICATION_LOCK
 
@@ -21,7 +21,7 @@ _DIGITS_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
-class PartitionPlaces:
+class PartitionDirectories:
     """The partition directories on a node's drives."""
 
     devices: Devices
@@ -49,7 +49,7 @@ class PartitionPlaces:
         now_s is the wall-clock time.
         """
         data = self.root(device, policy_index)
-        return [partition_stamp(f"{data}/{partition}", now_s) for partition in partitions]
+        return [partition_change_token(f"{data}/{partition}", now_s) for partition in partitions]
 
     @contextmanager
     def replicating(self, device: str, policy_index: int, partition: str, timeout_s: float) -> Iterator[str]:

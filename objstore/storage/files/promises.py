@@ -26,7 +26,7 @@ from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.resolve import NOTHING, LiveSet, resolve
-from objstore.wire.consistency.promise import Order, Unkept
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 KEPT_S = 5.0
 """The time after a promise within which its write must be linked."""
@@ -35,7 +35,7 @@ HELD_S = 8.0
 times."""
 
 
-class Machine(NamedTuple):
+class BootTime(NamedTuple):
     """A reading of the node's monotonic clock.
 
     boot: The boot id, which distinguishes one boot of the node from another.
@@ -73,31 +73,31 @@ class Promise(NamedTuple):
         except FileExistsError:
             fs.replace_file(path, content, mode=0o600)
 
-    def holds_off(self, machine: Machine) -> bool:
+    def blocks_others(self, machine: BootTime) -> bool:
         """Returns whether other writes must wait. A promise from an earlier boot is at least as old as this boot."""
         return machine.now_s - (self.given_s if machine.boot == self.boot else 0.0) < HELD_S
 
     def is_later_than(self, other: Promise | None) -> bool:
         return other is None or self.timestamp > other.timestamp
 
-    def is_good(self, timestamp: Timestamp, live: LiveSet, machine: Machine) -> bool:
+    def is_good(self, timestamp: Timestamp, live: LiveSet, machine: BootTime) -> bool:
         """Returns whether the write with this timestamp may proceed."""
         is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
         return is_in_time and self.timestamp == timestamp and self.names == live.names
 
 
-def unkept(last: Promise | None, earlier: Promise | None, machine: Machine) -> list[Unkept]:
+def unresolved_promises(last: Promise | None, earlier: Promise | None, machine: BootTime) -> list[UnresolvedPromise]:
     """Returns the two promises of an object in the form in which they are reported to the proxy."""
-    found = [] if earlier is None else [Unkept(earlier.timestamp, False)]
-    return found if last is None else [*found, Unkept(last.timestamp, last.holds_off(machine))]
+    found = [] if earlier is None else [UnresolvedPromise(earlier.timestamp, False)]
+    return found if last is None else [*found, UnresolvedPromise(last.timestamp, last.blocks_others(machine))]
 
 
-class Admission(NamedTuple):
+class WriteAdmission(NamedTuple):
     """The checks that a write must pass before its file is linked."""
 
     timestamp: Timestamp
-    order: Order
-    machine: Callable[[], Machine]
+    order: WriteOrder
+    machine: Callable[[], BootTime]
     is_post: bool = False
 
     def check(self, found: Promise | None, name: str, live: Callable[[], LiveSet]) -> None:
@@ -109,14 +109,14 @@ class Admission(NamedTuple):
         Raises Promised if another write's promise blocks this one, Conflict if a newer version is stored, and
         LostPromise if the write's own promise is no longer valid.
         """
-        if self.order is not Order.BY_DATE:
+        if self.order is not WriteOrder.BY_DATE:
             present = live()
             if present.timestamp is not None and self._is_outdated(present, present.timestamp):
                 raise Conflict(name, present.timestamp)
-        if self.order is Order.PROMISED:
+        if self.order is WriteOrder.PROMISED:
             if found is None or not found.is_good(self.timestamp, present, self.machine()):
                 raise LostPromise(name)
-        elif found is not None and self._is_blocked_by(found, live) and found.holds_off(self.machine()):
+        elif found is not None and self._is_blocked_by(found, live) and found.blocks_others(self.machine()):
             raise Promised(name, found.timestamp)
 
     def _is_outdated(self, present: LiveSet, touched: Timestamp) -> bool:
@@ -126,7 +126,7 @@ class Admission(NamedTuple):
         """
         file = present.data or present.tombstone
         is_replaced = self.is_post or (file is not None and file.timestamp >= self.timestamp)
-        return touched > self.timestamp and (is_replaced or self.order is Order.LAST)
+        return touched > self.timestamp and (is_replaced or self.order is WriteOrder.LAST)
 
     def _is_blocked_by(self, found: Promise, live: Callable[[], LiveSet]) -> bool:
         """Returns whether a promise applies to this write.

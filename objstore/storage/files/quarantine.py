@@ -16,7 +16,7 @@ from pathlib import Path
 from objstore.runtime.disk.fs import Fs
 
 
-def set_aside(fs: Fs, path: str, quarantine_directory: str, random_hex: Callable[[], str]) -> str | None:
+def move_to_quarantine(fs: Fs, path: str, quarantine_directory: str, random_hex: Callable[[], str]) -> str | None:
     """Durably moves a hash directory, or a stray file in its place, to quarantine.
 
     Returns the new path, or None if the source no longer exists. random_hex() supplies 32 digits if the name is taken.

@@ -20,7 +20,7 @@ from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE_TIMESTAMP, Abse
 from objstore.storage.files import metadata
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.metadata import BadMetadata, Metadata, OverflowMissing
-from objstore.storage.files.resolve import File, LiveSet, overflow_name, resolve
+from objstore.storage.files.resolve import LiveSet, ObjectFile, overflow_name, resolve
 
 MAX_LISTINGS = 5
 """The maximum number of times that a reader lists the directory of an object that is changing concurrently."""
@@ -34,7 +34,7 @@ class DamagedObject(Exception):
         self.reason = reason
 
 
-class OtherName(Exception):
+class NameMismatch(Exception):
     """The stored object has a different name, because of a hash collision or a misplaced file. `name` is that name."""
 
     def __init__(self, name: str) -> None:
@@ -128,7 +128,7 @@ def read_metadata(fs: Fs, directory: str, name: str) -> Metadata:
         os.close(fd)
 
 
-def _open_live(fs: Fs, directory: str, address: ObjectAddress, live: LiveSet, data: File) -> StoredObject:
+def _open_live(fs: Fs, directory: str, address: ObjectAddress, live: LiveSet, data: ObjectFile) -> StoredObject:
     opened = _open_data(fs, directory, address, data.name)
     try:
         headers, content_type_at = _effective(fs, directory, live, data, opened.metadata.headers)
@@ -152,7 +152,7 @@ def _open_data(fs: Fs, directory: str, address: ObjectAddress, name: str) -> _Op
         size = os.fstat(fd).st_size
         found = _metadata_of(fs, fd, directory, name)
         if found.name != address.name:
-            raise OtherName(found.name)
+            raise NameMismatch(found.name)
         stated = found.headers.get(CONTENT_LENGTH)
         if stated != str(size):
             raise DamagedObject(f"{name} holds {size} bytes, but its metadata says {stated}")
@@ -163,7 +163,7 @@ def _open_data(fs: Fs, directory: str, address: ObjectAddress, name: str) -> _Op
 
 
 def _effective(
-    fs: Fs, directory: str, live: LiveSet, data: File, headers: dict[str, str]
+    fs: Fs, directory: str, live: LiveSet, data: ObjectFile, headers: dict[str, str]
 ) -> tuple[dict[str, str], Timestamp]:
     """Returns the effective headers and the time at which their content type was set."""
     if live.meta is None:

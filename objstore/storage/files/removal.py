@@ -21,13 +21,13 @@ from collections.abc import Iterable
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.hashes import INVALID, LOCK, LOCK_TIMEOUT_S, PICKLE, PartitionHashes
 from objstore.storage.files.outbox.intent_markers import changed_ns
-from objstore.storage.files.replica import Replica, removal_order
+from objstore.storage.files.replica import ObjectReplica, removal_order
 
 REPLICATION_LOCK = ".lock-replication"
 
 
 def remove_confirmed(
-    fs: Fs, partition_path: str, suffix: str, confirmed: Iterable[Replica], unsafe_since_ns: int | None = None
+    fs: Fs, partition_path: str, suffix: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None = None
 ) -> int:
     """Removes the objects of one suffix that are unchanged since they were confirmed, and returns their number.
 

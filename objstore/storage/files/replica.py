@@ -21,12 +21,12 @@ from objstore.storage.files import metadata
 from objstore.storage.files.hashes import is_suffix
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing
 from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, FileBody, read_metadata
-from objstore.storage.files.resolve import NOTHING, File, LiveSet, overflow_owner, resolve
+from objstore.storage.files.resolve import NOTHING, LiveSet, ObjectFile, overflow_owner, resolve
 
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
 
 
-class Times(NamedTuple):
+class ObjectTimestamps(NamedTuple):
     """The timestamp of each part of an object.
 
     data: The timestamp of the .data file or the tombstone.
@@ -39,11 +39,11 @@ class Times(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Replica:
+class ObjectReplica:
     """One object in one replica of its partition. `names` is the sorted listing of its hash directory."""
 
     hash_hex: str
-    times: Times
+    times: ObjectTimestamps
     names: tuple[str, ...]
 
     @property
@@ -62,7 +62,7 @@ class OpenReplica:
     """
 
     name: str
-    times: Times
+    times: ObjectTimestamps
     data: dict[str, str] | None = None
     meta: dict[str, str] | None = None
     body: FileBody | None = None
@@ -77,14 +77,14 @@ def is_hash(text: str) -> bool:
     return _HASH.match(text) is not None
 
 
-def times_of(live: LiveSet) -> Times | None:
+def times_of(live: LiveSet) -> ObjectTimestamps | None:
     """Returns the timestamps of a live set, or None if it is empty or has only a POST, which cannot be sent alone."""
     if live.data is None:
-        return None if live.tombstone is None else Times(live.tombstone.timestamp)
-    return Times(live.data.timestamp, live.meta.timestamp if live.meta else None, live.content_type)
+        return None if live.tombstone is None else ObjectTimestamps(live.tombstone.timestamp)
+    return ObjectTimestamps(live.data.timestamp, live.meta.timestamp if live.meta else None, live.content_type)
 
 
-def inventory(partition_path: str, suffix: str) -> list[Replica]:
+def inventory(partition_path: str, suffix: str) -> list[ObjectReplica]:
     """Returns every object of one suffix directory, sorted by hash, without opening a file. Raises OSError."""
     found = []
     for hash_hex in sorted(_listed(f"{partition_path}/{suffix}")):
@@ -92,11 +92,11 @@ def inventory(partition_path: str, suffix: str) -> list[Replica]:
             names = _listed(f"{partition_path}/{suffix}/{hash_hex}")
             times = times_of(resolve(names))
             if times is not None:
-                found.append(Replica(hash_hex, times, tuple(sorted(names))))
+                found.append(ObjectReplica(hash_hex, times, tuple(sorted(names))))
     return found
 
 
-def body_bytes(partition_path: str, replicas: Iterable[Replica]) -> int:
+def body_bytes(partition_path: str, replicas: Iterable[ObjectReplica]) -> int:
     """Returns the total size of the objects' bodies. An object that has been removed counts as 0. Raises OSError."""
     total = 0
     for replica in replicas:
@@ -185,7 +185,9 @@ def removal_order(names: Collection[str]) -> list[str]:
     return [*live.obsolete, *data, *others, *owned]
 
 
-def _open(fs: Fs, directory: str, live: LiveSet, times: Times, hash_hex: str, secrets: HashSecrets) -> OpenReplica:
+def _open(
+    fs: Fs, directory: str, live: LiveSet, times: ObjectTimestamps, hash_hex: str, secrets: HashSecrets
+) -> OpenReplica:
     if live.data is None:
         assert live.tombstone is not None, "there are times, so there is a file"
         found = read_metadata(fs, directory, live.tombstone.name)
@@ -199,7 +201,9 @@ def _open(fs: Fs, directory: str, live: LiveSet, times: Times, hash_hex: str, se
     return opened
 
 
-def _open_data(fs: Fs, directory: str, file: File, times: Times, hash_hex: str, secrets: HashSecrets) -> OpenReplica:
+def _open_data(
+    fs: Fs, directory: str, file: ObjectFile, times: ObjectTimestamps, hash_hex: str, secrets: HashSecrets
+) -> OpenReplica:
     fd = fs.open_read(f"{directory}/{file.name}")
     try:
         size = os.fstat(fd).st_size

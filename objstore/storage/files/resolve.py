@@ -34,7 +34,7 @@ _OVERFLOW = re.compile(rf"\.({_STEM}(?:[+-][0-9a-f]+)?\.(?:data|meta|ts))\.[0-9a
 _RSYNC_TEMPORARY = re.compile(r"\..+\.[0-9A-Za-z_]{6}\Z")
 
 
-class File(NamedTuple):
+class ObjectFile(NamedTuple):
     """One file of a hash directory.
 
     `content_type` is the time at which a .meta's content type was set, if it has one.
@@ -54,10 +54,10 @@ class LiveSet(NamedTuple):
     tombstone: The live tombstone. If there is one, `data` is None.
     """
 
-    data: File | None
-    meta: File | None
-    content_type_meta: File | None
-    tombstone: File | None
+    data: ObjectFile | None
+    meta: ObjectFile | None
+    content_type_meta: ObjectFile | None
+    tombstone: ObjectFile | None
     obsolete: tuple[str, ...]
     """The superseded names and their overflow files, in the order of removal: owners first."""
     unexpected: tuple[str, ...]
@@ -132,7 +132,7 @@ def _lone_data(name: str) -> LiveSet:
 
 
 def _resolve(names: Iterable[str]) -> LiveSet:
-    kinds: dict[str, list[File]] = {DATA: [], META: [], TOMBSTONE: []}
+    kinds: dict[str, list[ObjectFile]] = {DATA: [], META: [], TOMBSTONE: []}
     overflow: list[tuple[str, str]] = []
     unexpected: list[str] = []
     for name in names:
@@ -147,20 +147,20 @@ def _resolve(names: Iterable[str]) -> LiveSet:
 
 
 @lru_cache(maxsize=1024)
-def _parse(name: str) -> tuple[str, File | None]:
+def _parse(name: str) -> tuple[str, ObjectFile | None]:
     matched = _FILE.match(name)
     if matched is None:
         return "", None
     stem, kind = matched.groups()
     try:
         if kind == META:
-            return kind, File(name, *decode_meta_name(stem))
-        return kind, File(name, Timestamp.parse(stem))
+            return kind, ObjectFile(name, *decode_meta_name(stem))
+        return kind, ObjectFile(name, Timestamp.parse(stem))
     except InvalidTimestamp:
         return "", None
 
 
-def _decide(kinds: dict[str, list[File]], overflow: list[tuple[str, str]], unexpected: list[str]) -> LiveSet:
+def _decide(kinds: dict[str, list[ObjectFile]], overflow: list[tuple[str, str]], unexpected: list[str]) -> LiveSet:
     # 1. The newest tombstone supersedes every file that is not newer, including other tombstones.
     tombstone = _newest(kinds[TOMBSTONE])
     # 2. The newest remaining data supersedes the tombstones and POSTs that are not newer.
@@ -186,18 +186,18 @@ def _decide(kinds: dict[str, list[File]], overflow: list[tuple[str, str]], unexp
     return LiveSet(*kept, tuple(obsolete), tuple(unexpected))
 
 
-def _newest(files: list[File]) -> File | None:
+def _newest(files: list[ObjectFile]) -> ObjectFile | None:
     if len(files) < 2:
         return files[0] if files else None
     return max(files, key=lambda file: (file.timestamp, file.name), default=None)
 
 
-def _meta_order(file: File) -> tuple[Timestamp, Timestamp, str]:
+def _meta_order(file: ObjectFile) -> tuple[Timestamp, Timestamp, str]:
     """Returns the sort key of a POST: its timestamp, with ties broken by the newer content type."""
     return file.timestamp, file.content_type or _NEVER, file.name
 
 
-def _newer_content_type(metas: list[File], meta: File | None) -> File | None:
+def _newer_content_type(metas: list[ObjectFile], meta: ObjectFile | None) -> ObjectFile | None:
     if meta is None:
         return None
     best = max(metas, key=lambda file: (file.content_type or _NEVER, *_meta_order(file)))

@@ -20,7 +20,7 @@ from objstore.storage.files.hashes import PICKLE, PartitionHashes, is_suffix
 from objstore.storage.files.resolve import TOMBSTONE, resolve
 
 
-class Overlooked(NamedTuple):
+class ScrubResult(NamedTuple):
     """The result of a scrub.
 
     suffixes: The suffixes to rehash.
@@ -31,17 +31,17 @@ class Overlooked(NamedTuple):
     looks: int = 0
 
 
-def overlooked(fs: Fs, partition_path: str, rules: CleaningRules, *, is_quick: bool = False) -> Overlooked:
+def scrub_partition(fs: Fs, partition_path: str, rules: CleaningRules, *, is_quick: bool = False) -> ScrubResult:
     """Scrubs a partition, which need not exist. Raises OSError."""
     try:
         hashed_ns = os.stat(f"{partition_path}/{PICKLE}").st_ctime_ns
         listed = PartitionHashes(fs, partition_path).changed()
         suffixes = [name for name in os.listdir(partition_path) if is_suffix(name) and name not in listed]
     except (FileNotFoundError, NotADirectoryError):
-        return Overlooked()  # Nothing has been hashed, so no hash can be stale.
+        return ScrubResult()  # Nothing has been hashed, so no hash can be stale.
     if is_quick:
         found = [suffix for suffix in suffixes if _changed_ns(f"{partition_path}/{suffix}") >= hashed_ns]
-        return Overlooked(tuple(found), len(suffixes))
+        return ScrubResult(tuple(found), len(suffixes))
     found, checked = [], 0
     for suffix in suffixes:
         directories = _listed(f"{partition_path}/{suffix}")
@@ -50,7 +50,7 @@ def overlooked(fs: Fs, partition_path: str, rules: CleaningRules, *, is_quick: b
             _needs_rehash(f"{partition_path}/{suffix}/{name}", hashed_ns, rules) for name in directories
         ):
             found.append(suffix)
-    return Overlooked(tuple(found), checked)
+    return ScrubResult(tuple(found), checked)
 
 
 def _needs_rehash(directory: str, hashed_ns: int, rules: CleaningRules) -> bool:

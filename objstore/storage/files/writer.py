@@ -37,9 +37,9 @@ from objstore.storage.files.cleanup import CleaningRules, clean
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.metadata import Metadata
-from objstore.storage.files.promises import Admission, Machine, Promise, live_in
+from objstore.storage.files.promises import BootTime, Promise, WriteAdmission, live_in
 from objstore.storage.files.resolve import data_name, overflow_name, overflow_owner
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 
 PREALLOCATE_FROM_BYTES = 1 << 16
 """A smaller body is written with one call, which allocates its blocks itself."""
@@ -63,7 +63,7 @@ class WriteSettings:
     preallocate: bool = True
 
 
-class NamedLater:
+class AnonymousFile:
     """A new file of one hash directory that is not linked into it yet."""
 
     def __init__(self, fs: Fs, layout: DeviceLayout, address: ObjectAddress) -> None:
@@ -112,7 +112,7 @@ class NamedLater:
         found: Metadata,
         next_part_power: int | None,
         rules: CleaningRules,
-        admission: Admission,
+        admission: WriteAdmission,
         *,
         is_small: bool = False,
     ) -> None:
@@ -149,7 +149,7 @@ class NamedLater:
         Its name contains its checksum, so an existing file of that name has the same content.
         """
         path = f"{self.directory}/{overflow_name(owner, metadata.checksum_of(blob))}"
-        overflow = NamedLater(self.fs, self.layout, self.address)
+        overflow = AnonymousFile(self.fs, self.layout, self.address)
         overflow.open()
         try:
             self.fs.write(overflow.fd, blob)
@@ -160,7 +160,7 @@ class NamedLater:
             overflow.close()
         self.fs.sync_directory(self.directory)
 
-    def _link_under_lock(self, name: str, admission: Admission, unsynced: Sequence[int]) -> None:
+    def _link_under_lock(self, name: str, admission: WriteAdmission, unsynced: Sequence[int]) -> None:
         path = f"{self.directory}/{name}"
         promise = self.layout.promise(self.address)
         for attempt in range(MAX_LINK_ATTEMPTS):
@@ -174,7 +174,7 @@ class NamedLater:
                         # The hasher removed the empty directory. It cannot do so again while the lock is held.
                         self._unsynced += self.fs.create_directories(self.directory)
                         self._link_or_replace(path)
-                    if admission.order is Order.PROMISED:
+                    if admission.order is WriteOrder.PROMISED:
                         self.fs.unlink(promise)
                 return
             except FileNotFoundError:
@@ -238,10 +238,10 @@ class DiskWriter:
 
     def __init__(
         self,
-        file: NamedLater,
+        file: AnonymousFile,
         settings: WriteSettings,
         rules: Callable[[], CleaningRules],
-        machine: Callable[[], Machine],
+        machine: Callable[[], BootTime],
     ) -> None:
         self._file = file
         self._boot_time = machine
@@ -253,9 +253,9 @@ class DiskWriter:
         self._crc = EMPTY
         self._is_direct_io = False
 
-    def go_past_cache(self) -> None:
+    def enable_direct_io(self) -> None:
         """Switches to direct I/O, which stays on for as long as the writes are aligned."""
-        self._is_direct_io = self._file.fs.bypass_cache(self._file.fd, True)
+        self._is_direct_io = self._file.fs.set_direct_io(self._file.fd, True)
 
     @property
     def size(self) -> int:
@@ -288,7 +288,7 @@ class DiskWriter:
             if not data:
                 return
             # This is the unaligned end of the body, or a buffer that is not aligned for direct I/O.
-            fs.bypass_cache(fd, False)
+            fs.set_direct_io(fd, False)
             self._is_direct_io = False
         fs.write(fd, data)
         self._in_cache += len(data)
@@ -299,10 +299,10 @@ class DiskWriter:
         headers: Mapping[str, str],
         *,
         next_part_power: int | None = None,
-        order: Order = Order.BY_DATE,
+        order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = Metadata(self._file.address.name, data_headers(timestamp, headers, self._size, self._crc))
-        admission = Admission(timestamp, order, self._boot_time)
+        admission = WriteAdmission(timestamp, order, self._boot_time)
         with disk_errors(self._file.address.device):
             self._file.publish(
                 data_name(timestamp), stored, next_part_power, self._rules(), admission, is_small=self.ends_quickly

@@ -27,11 +27,11 @@ from objstore.wire.header_values import Header
 CONTENT_TYPE = "application/x-objstore-catch-up"
 PARTITIONS_MAX = 1000
 BYTES_MAX = PARTITIONS_MAX * 11
-ANSWER_S = 5.0
+TIME_BUDGET_S = 5.0
 """How long the server works on one response. It may take somewhat longer to finish the current partition."""
 
 
-def is_question(header: Header) -> bool:
+def is_request(header: Header) -> bool:
     return header("content-type") == CONTENT_TYPE
 
 
@@ -44,7 +44,7 @@ def encode(partitions: Iterable[int]) -> bytes:
     return " ".join(map(str, partitions)).encode()
 
 
-def asked(header: Header, body: bytes) -> tuple[int, list[int]]:
+def parse_request(header: Header, body: bytes) -> tuple[int, list[int]]:
     """Returns the requester's drive ID and the partitions. Raises BadRequest."""
     devices, names = devices_in(header(TO)), body.split()
     if len(devices) != 1 or not 0 < len(names) <= PARTITIONS_MAX:

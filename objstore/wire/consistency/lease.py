@@ -18,11 +18,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-HOLDER, LEASED = "x-backend-objstore-holder", "x-objstore-leased"
+LESSEE, LEASED = "x-backend-objstore-holder", "x-objstore-leased"
 LEASE_S, ABSENT_S = 1.0, 0.1
 
 
-def holder_of(text: str | None) -> int | None:
+def lessee_of(text: str | None) -> int | None:
     """Returns the lessee's ID, or None for a request without a lease."""
     return int(text) if text and text.isascii() and text.isdigit() and len(text) < 16 else None
 

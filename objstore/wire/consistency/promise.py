@@ -50,7 +50,7 @@ from typing import NamedTuple
 
 from objstore.core.http.headers import is_true, title
 from objstore.core.timestamp import Timestamp
-from objstore.wire.consistency.times import TO, Times, devices_in, timestamp_in
+from objstore.wire.consistency.times import TO, ReplicaTimes, devices_in, timestamp_in
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import CHANGED, WRITTEN
 from objstore.wire.request import POLICY_INDEX, TRANSACTION
@@ -65,7 +65,7 @@ _HELD = "+"
 _PLAIN = frozenset({"Host", title(POLICY_INDEX), title(TRANSACTION)})
 
 
-class Order(Enum):
+class WriteOrder(Enum):
     """How a write is ordered among the other writes of its name. The value is the header that requests this order."""
 
     BY_DATE = ""
@@ -77,32 +77,32 @@ class Order(Enum):
         return [(self._value_, "yes")] if self._value_ else []
 
     @classmethod
-    def of(cls, header: Header) -> Order:
+    def of(cls, header: Header) -> WriteOrder:
         if is_true(header(_LAST)):
             return cls.LAST
         return cls.PROMISED if is_true(header(PROMISED)) else cls.BY_DATE
 
 
-class Unkept(NamedTuple):
+class UnresolvedPromise(NamedTuple):
     """A promised write that has not arrived here, although another server may have it. If is_held, it still can."""
 
     stamp: Timestamp
     is_held: bool
 
     @classmethod
-    def all_in(cls, headers: Mapping[str, str]) -> list[Unkept]:
+    def all_in(cls, headers: Mapping[str, str]) -> list[UnresolvedPromise]:
         """Returns the unresolved promises that a response lists."""
         return [
             cls(timestamp_in({_UNRESOLVED: word.removesuffix(_HELD)}, _UNRESOLVED), word.endswith(_HELD))
             for word in headers.get(_UNRESOLVED, "").split()
         ]
 
-    def is_open(self, copy: Times) -> bool:
+    def is_open(self, copy: ReplicaTimes) -> bool:
         """Returns whether the promised write would change a replica with this version."""
         return self.stamp > copy.data and self.stamp != copy.touched
 
 
-class Passage(NamedTuple):
+class WritePropagation(NamedTuple):
     """A server's record of how a write has propagated.
 
     was_brought: Whether the server received the write from another replica.
@@ -113,7 +113,7 @@ class Passage(NamedTuple):
     given: frozenset[int] = frozenset()
 
     @classmethod
-    def of(cls, headers: Mapping[str, str]) -> Passage:
+    def of(cls, headers: Mapping[str, str]) -> WritePropagation:
         """Parses the response to an abort."""
         return cls(is_true(headers.get(_BROUGHT)), frozenset(devices_in(headers.get(TO))))
 
@@ -121,7 +121,7 @@ class Passage(NamedTuple):
         return {TO: ",".join(map(str, sorted(self.given))), **({_BROUGHT: "yes"} if self.was_brought else {})}
 
 
-def unkept_headers(unkept: Iterable[Unkept]) -> dict[str, str]:
+def unresolved_headers(unkept: Iterable[UnresolvedPromise]) -> dict[str, str]:
     text = " ".join(each.stamp.internal + _HELD * each.is_held for each in unkept)
     return {_UNRESOLVED: text} if text else {}
 
@@ -131,23 +131,23 @@ def plain_headers(headers: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     return [item for item in headers if item[0] in _PLAIN]
 
 
-def question(stamp: Timestamp, seen: Times) -> Sequence[tuple[str, str]]:
+def promise_headers(stamp: Timestamp, seen: ReplicaTimes) -> Sequence[tuple[str, str]]:
     found = [("X-Timestamp", stamp.internal)]
     if seen.is_known:
         found += [(title(WRITTEN), seen.data.internal), (title(CHANGED), seen.touched.internal)]
     return found
 
 
-def withdrawal(stamp: Timestamp) -> Sequence[tuple[str, str]]:
+def release_headers(stamp: Timestamp) -> Sequence[tuple[str, str]]:
     return [("X-Timestamp", stamp.internal), (title(_ABORT), "yes")]
 
 
-def withdrawal_of_write(stamp: Timestamp, primaries: Iterable[int]) -> Sequence[tuple[str, str]]:
+def abort_headers(stamp: Timestamp, primaries: Iterable[int]) -> Sequence[tuple[str, str]]:
     """Returns the headers that abort an unconditional write."""
-    return [*withdrawal(stamp), *Order.LAST.headers, (title(TO), ",".join(map(str, primaries)))]
+    return [*release_headers(stamp), *WriteOrder.LAST.headers, (title(TO), ",".join(map(str, primaries)))]
 
 
-def is_withdrawn(header: Header) -> bool:
+def is_abort(header: Header) -> bool:
     return is_true(header(_ABORT))
 
 

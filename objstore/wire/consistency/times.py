@@ -67,14 +67,14 @@ TO = "x-objstore-to"
 DIGEST = "x-objstore-digest"
 LATEST = "x-objstore-latest"
 WANTS_DIGEST = "x-backend-objstore-digest"
-VOTE = "x-objstore-vote"
+STALE = "x-objstore-vote"
 CONSISTENCY = "x-objstore-consistency"
 STRONG, AVAILABLE = "strong", "available"
-NO_VOTE = {VOTE: "no"}
+STALE_HEADERS = {STALE: "no"}
 PRIMARIES = "x-backend-objstore-primaries"
 
 
-class Times(NamedTuple):
+class ReplicaTimes(NamedTuple):
     """The version of a replica. Both timestamps are ZERO if it has no record of the name.
 
     data: The timestamp of its body, or of its deletion.
@@ -86,7 +86,7 @@ class Times(NamedTuple):
     is_there: bool
 
     @classmethod
-    def of(cls, is_there: bool, headers: Mapping[str, str]) -> Times:
+    def of(cls, is_there: bool, headers: Mapping[str, str]) -> ReplicaTimes:
         """Parses the response to a GET, HEAD or TIMES."""
         touched = timestamp_in(headers, CHANGED)
         return cls(timestamp_in(headers, WRITTEN) if is_there else touched, touched, is_there)
@@ -95,11 +95,11 @@ class Times(NamedTuple):
     def is_known(self) -> bool:
         return self.touched.is_set()
 
-    def covers(self, other: Times) -> bool:
+    def covers(self, other: ReplicaTimes) -> bool:
         """Returns whether this replica has everything that the other has, or something later."""
         return self.data >= other.data and (self.touched >= other.touched or not self.is_there)
 
-    def joined(self, other: Times) -> Times:
+    def joined(self, other: ReplicaTimes) -> ReplicaTimes:
         """Returns this replica's version after it has received everything that the other has."""
         if self.data == other.data:
             return max(self, other, key=lambda times: times.touched)
@@ -107,10 +107,10 @@ class Times(NamedTuple):
         return newer if not newer.is_there else newer._replace(touched=max(newer.touched, older.touched))
 
 
-NOTHING = Times(ZERO, ZERO, False)
+NOTHING = ReplicaTimes(ZERO, ZERO, False)
 
 
-class Digest(NamedTuple):
+class DatabaseDigest(NamedTuple):
     """The digest of a database. Both fields are "" if there is no database.
 
     state: Covers the PUT and DELETE timestamps and the metadata.
@@ -121,7 +121,7 @@ class Digest(NamedTuple):
     rows: str
 
     @classmethod
-    def parse(cls, text: str | None) -> Digest | None:
+    def parse(cls, text: str | None) -> DatabaseDigest | None:
         """Parses the header value. Returns None if the response has no digest."""
         if text is None:
             return None
@@ -131,7 +131,7 @@ class Digest(NamedTuple):
     def __str__(self) -> str:
         return f"{self.state}-{self.rows}"
 
-    def has_all_of(self, other: Digest, with_rows: bool) -> bool:
+    def has_all_of(self, other: DatabaseDigest, with_rows: bool) -> bool:
         """Returns whether this replica lacks nothing of the other, because they are equal or the other has no database.
 
         with_rows: Compares the listed rows too.
@@ -139,7 +139,7 @@ class Digest(NamedTuple):
         return other == NO_DATABASE or (self == other if with_rows else self.state == other.state)
 
 
-NO_DATABASE = Digest("", "")
+NO_DATABASE = DatabaseDigest("", "")
 
 
 _POLICY = title(POLICY_INDEX)
@@ -148,7 +148,7 @@ _STALE_LINE_STATUS = {200: 203, 404: 410}
 _STATUS_OF_STALE_LINE = {str(on_line): status for status, on_line in _STALE_LINE_STATUS.items()}
 
 
-def question_line(target: str, headers: Iterable[tuple[str, str]]) -> str:
+def request_line(target: str, headers: Iterable[tuple[str, str]]) -> str:
     """Returns the line for a TIMES request about an object."""
     for name, value in headers:
         if name == _POLICY:
@@ -156,14 +156,14 @@ def question_line(target: str, headers: Iterable[tuple[str, str]]) -> str:
     return f"0 {target}"
 
 
-def answer_line(status: int, headers: Mapping[str, str]) -> str:
-    if VOTE in headers:
+def response_line(status: int, headers: Mapping[str, str]) -> str:
+    if STALE in headers:
         status = _STALE_LINE_STATUS.get(status, status)
     timestamps = [headers[name] for name in _TIMESTAMPS if name in headers]
     return " ".join([str(status), headers.get(PRIMARIES, "-"), *timestamps])
 
 
-def parse_answer(line: str) -> tuple[int, dict[str, str]]:
+def parse_response(line: str) -> tuple[int, dict[str, str]]:
     """Parses a response line into its status and headers. Raises ValueError."""
     status, *values = line.split(" ")
     if not 1 <= len(values) <= 1 + len(_TIMESTAMPS) or len(status) != 3:
@@ -173,7 +173,7 @@ def parse_answer(line: str) -> tuple[int, dict[str, str]]:
     if primaries != "-":
         headers[PRIMARIES] = primaries
     if status in _STATUS_OF_STALE_LINE:
-        return _STATUS_OF_STALE_LINE[status], headers | NO_VOTE
+        return _STATUS_OF_STALE_LINE[status], headers | STALE_HEADERS
     return int(status), headers
 
 
@@ -182,7 +182,7 @@ def devices_in(text: str | None) -> list[int]:
     return [int(each) for each in (text or "").split(",") if each.isascii() and each.isdigit() and len(each) < 10]
 
 
-def naming(primaries: Iterable[int]) -> dict[str, str]:
+def primaries_header(primaries: Iterable[int]) -> dict[str, str]:
     """Returns the header that lists these drives as the primaries."""
     return {PRIMARIES: ",".join(map(str, primaries))}
 

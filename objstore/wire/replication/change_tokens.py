@@ -26,44 +26,44 @@ from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 from typing import NamedTuple
 
-from objstore.core.change_tokens import STAMP_BYTES, UNSETTLED, is_same
+from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE, is_same
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import title
 from objstore.wire.header_values import Header
 
 CONTENT_TYPE = "application/x-objstore-stamps"
-STAMP = "x-backend-objstore-stamp"
-WANTED = (title(STAMP), "yes")
+CHANGE_TOKEN = "x-backend-objstore-stamp"
+WANTED = (title(CHANGE_TOKEN), "yes")
 PARTITIONS_MAX = 4096
 """The most partitions in one request, so that the response is quick."""
 _NUMBER_BYTES = 4
-QUESTION_BYTES = STAMP_BYTES + PARTITIONS_MAX * _NUMBER_BYTES
+REQUEST_BYTES = TOKEN_BYTES + PARTITIONS_MAX * _NUMBER_BYTES
 
 
 def is_wanted(header: Header) -> bool:
-    return header(STAMP) is not None
+    return header(CHANGE_TOKEN) is not None
 
 
-def stamp_in(headers: Mapping[str, str]) -> bytes:
+def token_in(headers: Mapping[str, str]) -> bytes:
     """Returns the token in a response, or UNSTABLE if it is missing or invalid."""
     try:
-        token = bytes.fromhex(headers.get(STAMP, ""))
+        token = bytes.fromhex(headers.get(CHANGE_TOKEN, ""))
     except ValueError:
-        return UNSETTLED
-    return token if len(token) == STAMP_BYTES else UNSETTLED
+        return UNSTABLE
+    return token if len(token) == TOKEN_BYTES else UNSTABLE
 
 
-def is_question(header: Header) -> bool:
+def is_request(header: Header) -> bool:
     """Returns whether a REPLICATE is a check of many partitions' tokens."""
     return header("content-type") == CONTENT_TYPE
 
 
-class Question(NamedTuple):
+class ChangeTokenQuery(NamedTuple):
     digest: bytes
     partitions: list[int]
 
     @classmethod
-    def about(cls, remembered: Mapping[int, bytes]) -> Question:
+    def about(cls, remembered: Mapping[int, bytes]) -> ChangeTokenQuery:
         """Builds the query from the cached tokens, keyed by partition."""
         return cls(_digest(remembered.values()), list(remembered))
 
@@ -71,23 +71,23 @@ class Question(NamedTuple):
         return self.digest + b"".join([number.to_bytes(_NUMBER_BYTES, "little") for number in self.partitions])
 
     @classmethod
-    def parse(cls, body: bytes) -> Question:
+    def parse(cls, body: bytes) -> ChangeTokenQuery:
         """Parses a request body. Raises BadRequest."""
-        if not STAMP_BYTES < len(body) <= QUESTION_BYTES or (len(body) - STAMP_BYTES) % _NUMBER_BYTES:
+        if not TOKEN_BYTES < len(body) <= REQUEST_BYTES or (len(body) - TOKEN_BYTES) % _NUMBER_BYTES:
             raise BadRequest(f"Invalid request body: {len(body)} bytes")
-        places = range(STAMP_BYTES, len(body), _NUMBER_BYTES)
-        return cls(body[:STAMP_BYTES], [int.from_bytes(body[at : at + _NUMBER_BYTES], "little") for at in places])
+        places = range(TOKEN_BYTES, len(body), _NUMBER_BYTES)
+        return cls(body[:TOKEN_BYTES], [int.from_bytes(body[at : at + _NUMBER_BYTES], "little") for at in places])
 
     def is_unchanged(self, stamps: Sequence[bytes]) -> bool:
         """Returns whether the response is 204, given the current tokens of these partitions."""
-        return UNSETTLED not in stamps and _digest(stamps) == self.digest
+        return UNSTABLE not in stamps and _digest(stamps) == self.digest
 
 
 def changed(remembered: Mapping[int, bytes], headers: Mapping[str, str], body: bytes) -> set[int]:
     """Returns the partitions that a 200 response shows as changed, which is all of them if it has no tokens."""
-    if headers.get("content-type") != CONTENT_TYPE or len(body) != len(remembered) * STAMP_BYTES:
+    if headers.get("content-type") != CONTENT_TYPE or len(body) != len(remembered) * TOKEN_BYTES:
         return set(remembered)
-    tokens = (body[at : at + STAMP_BYTES] for at in range(0, len(body), STAMP_BYTES))
+    tokens = (body[at : at + TOKEN_BYTES] for at in range(0, len(body), TOKEN_BYTES))
     return {
         partition
         for (partition, before), token in zip(remembered.items(), tokens, strict=True)
@@ -96,4 +96,4 @@ def changed(remembered: Mapping[int, bytes], headers: Mapping[str, str], body: b
 
 
 def _digest(tokens: Iterable[bytes]) -> bytes:
-    return blake2b(b"".join(tokens), digest_size=STAMP_BYTES).digest()
+    return blake2b(b"".join(tokens), digest_size=TOKEN_BYTES).digest()

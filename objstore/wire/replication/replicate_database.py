@@ -51,7 +51,7 @@ _FILE, _OFFSET = "x-backend-db-file", "x-backend-db-offset"
 _TEMPORARY = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9_.-]{0,199}\Z")
 
 
-class State(NamedTuple):
+class DatabaseState(NamedTuple):
     """The state of one replica. Timestamps are text in stored form, and metadata maps names to [value, timestamp]."""
 
     max_row: int
@@ -88,12 +88,12 @@ def fields_of(arguments: Sequence[Any]) -> dict[str, Any]:
     return {name: value for name, value in zip(STATE, arguments, strict=False) if value is not None}
 
 
-def state_of(fields: Mapping[str, Any], metadata: dict[str, list[str]]) -> State:
+def state_of(fields: Mapping[str, Any], metadata: dict[str, list[str]]) -> DatabaseState:
     """Builds the state from its fields and their parsed metadata. Raises BadRequest, KeyError, TypeError or
     ValueError."""
     for _, timestamp in metadata.values():
         Timestamp.parse(timestamp)
-    return State(
+    return DatabaseState(
         row_id(fields["max_row"]),
         text(fields["hash"]),
         text(fields["id"]),
@@ -132,7 +132,7 @@ def temporary_name(name: object) -> str:
     return name
 
 
-class Piece(NamedTuple):
+class FilePiece(NamedTuple):
     """A piece of a file. `file` is the file's name in tmp/, and `offset` is the number of bytes before the piece."""
 
     file: str
@@ -142,7 +142,7 @@ class Piece(NamedTuple):
         return [("Content-Type", FILE_TYPE), (title(_FILE), self.file), (title(_OFFSET), str(self.offset))]
 
     @classmethod
-    def of(cls, header: Header) -> Piece | None:
+    def of(cls, header: Header) -> FilePiece | None:
         """Parses the headers of a piece. Returns None for a request with an operation. Raises BadRequest."""
         if header("content-type") != FILE_TYPE:
             return None

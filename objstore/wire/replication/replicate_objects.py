@@ -21,7 +21,7 @@ from objstore.core import pickles
 
 SUFFIXES_PER_REQUEST = 1000
 """Suffixes are part of the request line, which servers limit to 8 KiB."""
-ANSWER_BYTES = 1 << 20
+RESPONSE_BYTES = 1 << 20
 """All 4096 suffixes with their digests take a quarter of this."""
 _SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
 _DIGEST = re.compile(r"[0-9a-f]{32}\Z")

@@ -140,7 +140,7 @@ class Offer(NamedTuple):
         return cls(hash_hex, data, meta, typed)
 
 
-class Wanted(NamedTuple):
+class WantedParts(NamedTuple):
     """The parts of an offered object that the receiver lacks: the data or tombstone, and the metadata of a POST."""
 
     hash_hex: str
@@ -151,7 +151,7 @@ class Wanted(NamedTuple):
         return f"{self.hash_hex} {'d' if self.data else ''}{'m' if self.meta else ''}"
 
     @classmethod
-    def parse(cls, line: str) -> Wanted:
+    def parse(cls, line: str) -> WantedParts:
         """Parses a line, in which the absence of letters means the data. Raises BadLine."""
         matched = _WANTED.fullmatch(line)
         if matched is None:
@@ -175,7 +175,7 @@ class Subrequest(NamedTuple):
     length: int
 
 
-class Source(Protocol):
+class LineSource(Protocol):
     """The part of http.body.RequestBody that this module uses."""
 
     def readline(self, limit: int = -1, /) -> bytes: ...
@@ -206,7 +206,7 @@ def encode_head(method: str, name: str, headers: Mapping[str, str]) -> bytes:
         return head.encode("utf-8", "surrogateescape")
 
 
-def read_line(body: Source) -> str:
+def read_line(body: LineSource) -> str:
     """Returns one line without its CRLF. Raises BadLine."""
     line = body.readline(LINE_BYTES)
     if not line.endswith(b"\n"):
@@ -214,7 +214,7 @@ def read_line(body: Source) -> str:
     return line.decode("latin-1").rstrip("\r\n")
 
 
-def read_subrequest(first_line: str, body: Source) -> Subrequest:
+def read_subrequest(first_line: str, body: LineSource) -> Subrequest:
     """Reads the head of a subrequest, and leaves its body unread. Raises BadLine."""
     method, _, quoted_path = first_line.partition(" ")
     if method not in _METHODS:
@@ -230,7 +230,7 @@ def read_subrequest(first_line: str, body: Source) -> Subrequest:
     return Subrequest(method, unquote_to_bytes(quoted_path).decode("latin-1"), headers, int(length or 0))
 
 
-def _headers(body: Source) -> Iterator[tuple[str, str]]:
+def _headers(body: LineSource) -> Iterator[tuple[str, str]]:
     total = 0
     for _ in range(HEADER_COUNT + 1):
         line = read_line(body)

@@ -21,7 +21,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 from typing import NamedTuple
 
-from objstore.core.change_tokens import STAMP_BYTES
+from objstore.core.change_tokens import TOKEN_BYTES
 from objstore.core.errors import BadRequest
 from objstore.wire.header_values import Header
 
@@ -29,33 +29,33 @@ CONTENT_TYPE = "application/x-objstore-summaries"
 PARTITIONS_MAX = 32
 _DIGEST_BYTES = 16
 _PARTITION = struct.Struct("<I")
-_SUMMARY = struct.Struct(f"{STAMP_BYTES}s{_DIGEST_BYTES}s")
-QUESTION_BYTES = PARTITIONS_MAX * _PARTITION.size
+_SUMMARY = struct.Struct(f"{TOKEN_BYTES}s{_DIGEST_BYTES}s")
+REQUEST_BYTES = PARTITIONS_MAX * _PARTITION.size
 
 
-class Summary(NamedTuple):
+class PartitionSummary(NamedTuple):
     """The summary of one replica of a partition. `stamp` is its change token from before the digest was computed."""
 
     stamp: bytes
     digest: bytes
 
     @classmethod
-    def of(cls, stamp: bytes, by_suffix: Mapping[str, str]) -> Summary:
+    def of(cls, stamp: bytes, by_suffix: Mapping[str, str]) -> PartitionSummary:
         text = "".join([suffix + digest for suffix, digest in sorted(by_suffix.items())])
         return cls(stamp, blake2b(text.encode(), digest_size=_DIGEST_BYTES).digest())
 
 
-def is_question(header: Header) -> bool:
+def is_request(header: Header) -> bool:
     return header("content-type") == CONTENT_TYPE
 
 
-def question(partitions: Iterable[int]) -> bytes:
+def encode_request(partitions: Iterable[int]) -> bytes:
     return b"".join(map(_PARTITION.pack, partitions))
 
 
-def parse_question(body: bytes) -> list[int]:
+def parse_request(body: bytes) -> list[int]:
     """Parses a request body. Raises BadRequest."""
-    if not 0 < len(body) <= QUESTION_BYTES or len(body) % _PARTITION.size:
+    if not 0 < len(body) <= REQUEST_BYTES or len(body) % _PARTITION.size:
         raise BadRequest(f"Invalid request body: {len(body)} bytes")
     partitions = [partition for (partition,) in _PARTITION.iter_unpack(body)]
     if len(set(partitions)) < len(partitions):
@@ -63,13 +63,13 @@ def parse_question(body: bytes) -> list[int]:
     return partitions
 
 
-def answer(summaries: Iterable[Summary]) -> bytes:
+def encode_response(summaries: Iterable[PartitionSummary]) -> bytes:
     return b"".join([_SUMMARY.pack(*each) for each in summaries])
 
 
-def parse_answer(asked: Sequence[int], headers: Mapping[str, str], body: bytes) -> dict[int, Summary]:
+def parse_response(asked: Sequence[int], headers: Mapping[str, str], body: bytes) -> dict[int, PartitionSummary]:
     """Returns the summaries by partition, or none if the response is of another kind."""
     count, rest = divmod(len(body), _SUMMARY.size)
     if headers.get("content-type") != CONTENT_TYPE or rest or count > len(asked):
         return {}
-    return dict(zip(asked, map(Summary._make, _SUMMARY.iter_unpack(body)), strict=False))
+    return dict(zip(asked, map(PartitionSummary._make, _SUMMARY.iter_unpack(body)), strict=False))

@@ -5,11 +5,11 @@ import json
 import pytest
 
 from objstore.authz import condition_values
-from objstore.authz.access_keys import Session
+from objstore.authz.access_keys import CredentialSession
 from objstore.authz.check import denial
 from objstore.authz.identity import IDENTITY, Identity
 from objstore.authz.policy import condition_keys
-from objstore.authz.policy.actions import OF_BUCKETS, OF_OBJECTS
+from objstore.authz.policy.actions import BUCKET_ACTIONS, OBJECT_ACTIONS
 from objstore.core.info import ContainerInfo
 from objstore.core.long_values import cut
 from objstore.http.wsgi.environ import AUTHORIZE, AUTHORIZE_OVERRIDE, INFO, OWNER, REMOTE_USER, SESSION, SOURCE
@@ -73,12 +73,14 @@ def test_a_request_has_one_name_for_policies(action, request_):
 
 
 def test_every_operation_of_s3_is_judged_by_an_action_that_there_is():
-    for known, table in ((OF_BUCKETS, actions._BUCKET_ACTIONS), (OF_OBJECTS, actions._OBJECT_ACTIONS)):
+    for known, table in ((BUCKET_ACTIONS, actions._BUCKET_ACTIONS), (OBJECT_ACTIONS, actions._OBJECT_ACTIONS)):
         assert {f"s3:{name}" for names in table.values() for name in names.values()} <= known
-    assert {f"s3:{name.replace('Object', 'ObjectVersion')}" for name in actions._VERSIONED_ACTIONS} <= OF_OBJECTS
+    assert {f"s3:{name.replace('Object', 'ObjectVersion')}" for name in actions._VERSIONED_ACTIONS} <= OBJECT_ACTIONS
 
 
-@pytest.mark.parametrize(("session", "expected"), [(None, False), (Session(1_700_000_000, 0), True)], ids=["no", "yes"])
+@pytest.mark.parametrize(
+    ("session", "expected"), [(None, False), (CredentialSession(1_700_000_000, 0), True)], ids=["no", "yes"]
+)
 def test_a_policy_can_tell_temporary_keys(session, expected):
     """By when they were given out: so AWS's own policy ends sessions that are older than a moment."""
     older = {"DateLessThan": {"aws:TokenIssueTime": "2026-01-01T00:00:00Z"}}

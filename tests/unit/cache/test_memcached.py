@@ -10,7 +10,7 @@ import pytest
 from objstore.cache import connection
 from objstore.cache.connection import address_of
 from objstore.cache.memcached import MemcachedCache, MemcachedLimits
-from objstore.cache.placement import Circle, wire_key
+from objstore.cache.placement import ServerCircle, wire_key
 from tests.support.clock import SimClock
 from tests.support.http import stand_for, unanswering_address
 from tests.support.memcached import FakeMemcached
@@ -145,7 +145,7 @@ def test_placement_follows_the_circle_of_md5_points():
     points = sorted(
         (hashlib.md5(f"{server}-{index}".encode()).hexdigest(), server) for server in servers for index in range(50)
     )
-    circle = Circle(servers)
+    circle = ServerCircle(servers)
     for number in range(200):
         hashed = wire_key(f"key {number}")
         expected = next((server for point, server in points if point >= hashed), points[0][1])

@@ -6,8 +6,8 @@ from itertools import islice
 import pytest
 
 from objstore.cli.dispersion import populate, report
-from objstore.cli.dispersion.names import is_container_sample, object_container, sample_names, wanted_count
-from objstore.cli.dispersion.report import Dispersion, as_json, lines
+from objstore.cli.dispersion.names import is_container_sample, object_container, sample_count, sample_names
+from objstore.cli.dispersion.report import DispersionReport, as_json, lines
 from objstore.core.policy import Policies, Policy
 from tests.support.rings import make_ring
 
@@ -38,7 +38,7 @@ def test_names_are_drawn_lazily():
     "count, percent, expected", [(1024, 1, 10), (16, 1, 1), (16, 100, 16), (16, 0, 0), (16, 50, 8)]
 )
 def test_how_many_partitions_get_a_sample(count, percent, expected):
-    assert wanted_count(count, percent) == expected
+    assert sample_count(count, percent) == expected
 
 
 def test_each_policy_has_a_container_of_its_own():
@@ -55,7 +55,7 @@ def test_each_policy_has_a_container_of_its_own():
 def found(**more):
     values = {"samples": 5, "copies_found": 9, "copies_expected": 15, "elapsed_s": 2.0, "retries": 1}
     values |= {"missing": {3: 1, 4: 2, 9: 3}, "replicas": dict.fromkeys((1, 2, 3, 4, 9), 3)}
-    return Dispersion("object", make_ring(part_power=6), **(values | more))
+    return DispersionReport("object", make_ring(part_power=6), **(values | more))
 
 
 def test_a_report_for_a_person():

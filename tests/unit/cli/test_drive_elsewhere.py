@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.cluster.rebalance.local_drives import look_of
+from objstore.cluster.rebalance.local_drives import inspection_of
 from objstore.cluster.state.members import read
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.core.errors import DomainError
@@ -138,7 +138,7 @@ def test_a_node_that_does_not_answer_is_believed_empty_by_nobody(nodes):
 )
 def test_what_a_node_says_of_its_drives_is_looked_at_before_it_is_believed(answer):
     with pytest.raises(BadFields):
-        look_of(Fields(answer, "answer"))
+        inspection_of(Fields(answer, "answer"))
 
 
 def test_weights_follow_the_way_of_the_cluster(nodes):

@@ -10,11 +10,11 @@ import pytest
 from objstore.cli import login
 from objstore.cli.expiry import expiry
 from objstore.cli.objects.progress import ProgressLines
-from objstore.cli.objects.remote import printable, size_shown
+from objstore.cli.objects.remote import format_size, printable
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cli.tools import form_signature
-from objstore.client.login import Given, KeystoneV3, PasswordV1
-from objstore.client.transfer.workers import Done, Job, Kind, Progress
+from objstore.client.login import ExistingToken, KeystoneV3, PasswordV1
+from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, TransferProgress
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.http.wsgi.environ import INFO
 from objstore.middleware.signed.formpost import Formpost, FormpostSettings
@@ -41,7 +41,11 @@ def chosen(words, environ):
         ([], TEMPAUTH, PasswordV1("http://h/auth", "a:u", "k")),
         (["--user", "a:v", "--key", "l"], TEMPAUTH, PasswordV1("http://h/auth", "a:v", "l")),
         (["--auth", "http://g/"], {**KEYSTONE, **TEMPAUTH}, PasswordV1("http://g/", "a:u", "k")),
-        ([], {**KEYSTONE, "OS_STORAGE_URL": "http://s/v1/A", "OS_AUTH_TOKEN": "t"}, Given("http://s/v1/A", "t")),
+        (
+            [],
+            {**KEYSTONE, "OS_STORAGE_URL": "http://s/v1/A", "OS_AUTH_TOKEN": "t"},
+            ExistingToken("http://s/v1/A", "t"),
+        ),
         (
             [],
             {**KEYSTONE, "OS_USER_DOMAIN_NAME": "Home", "OS_REGION_NAME": "two"},
@@ -92,7 +96,7 @@ def test_a_directory_of_up_says_where_and_who(tmp_path):
     ],
 )
 def test_sizes(count, shown):
-    assert size_shown(count, True) == shown and size_shown(count, False) == str(count)
+    assert format_size(count, True) == shown and format_size(count, False) == str(count)
 
 
 @pytest.mark.parametrize(
@@ -118,10 +122,10 @@ def test_what_a_name_says_cannot_move_the_cursor(text):
 
 
 def test_progress_is_drawn_over_itself_and_goes_away():
-    screen, progress = Screen(), Progress(began_s=0.0)
+    screen, progress = Screen(), TransferProgress(began_s=0.0)
     now = iter(range(1, 100))
     lines = ProgressLines(Terminal(io.StringIO(), screen, {}), progress, now=lambda: next(now))
-    job = Job("a\x1b[2J/file", "", 4 << 20, lambda: Done(Kind.COPIED, ""))
+    job = TransferJob("a\x1b[2J/file", "", 4 << 20, lambda: JobResult(JobStatus.COPIED, ""))
     progress.expect(job.size_bytes)
     with progress.of(job):
         progress.counter()(1 << 20)
@@ -136,7 +140,7 @@ def test_progress_is_drawn_over_itself_and_goes_away():
 @pytest.mark.parametrize("options", [{"is_quiet": True}, {}])
 def test_nothing_is_drawn_where_nobody_looks(options):
     screen = Screen() if options else io.StringIO()
-    lines = ProgressLines(Terminal(io.StringIO(), screen, {}), Progress(), **options)
+    lines = ProgressLines(Terminal(io.StringIO(), screen, {}), TransferProgress(), **options)
     lines.draw()
     lines.clear()
     assert screen.getvalue() == ""

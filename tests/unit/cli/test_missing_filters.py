@@ -4,10 +4,10 @@ import dataclasses
 
 import pytest
 
-from objstore.config.inifile import Entry, read_ini
+from objstore.config.inifile import IniEntry, read_ini
 from objstore.config.report import pipeline
 from objstore.middleware.pipeline import MANDATORY, canonical
-from objstore.node.assembly import build, completed
+from objstore.node.assembly import build, complete_pipeline
 from tests.support.cluster import Cluster
 from tests.support.pipeline import send
 from tests.support.wsgi import MemoryBody
@@ -37,7 +37,7 @@ def ini(tmp_path_factory):
 
 def without(ini, filter_):
     names = [name for name in pipeline(ini) if canonical(name) != filter_]
-    sections = {**ini.sections, "pipeline:main": {"pipeline": Entry("pipeline", " ".join(names), ini.path, 0)}}
+    sections = {**ini.sections, "pipeline:main": {"pipeline": IniEntry("pipeline", " ".join(names), ini.path, 0)}}
     return dataclasses.replace(ini, sections=sections)
 
 
@@ -56,7 +56,7 @@ def test_what_a_missing_filter_understood_is_refused(ini, filter_):
 
 @pytest.mark.parametrize("filter_", MANDATORY)
 def test_a_filter_that_must_be_there_is_put_back(ini, filter_):
-    full, notes = completed(without(ini, filter_))
+    full, notes = complete_pipeline(without(ini, filter_))
     assert filter_ in map(canonical, pipeline(full)) and any(note.startswith(f"{filter_}:") for note in notes)
 
 

@@ -4,7 +4,7 @@ import argparse
 
 import pytest
 
-from objstore.cli.parsing import parsed
+from objstore.cli.parsing import parse_arguments
 from tests.support.cluster import objstore
 
 
@@ -30,14 +30,14 @@ def parser():
     ],
 )
 def test_options_may_stand_anywhere(line, place, tags, remove):
-    found = parsed(parser(), line.split())
+    found = parse_arguments(parser(), line.split())
     assert (found.place, found.tags, found.remove) == (place, tags, remove)
 
 
 @pytest.mark.parametrize("line", ["", "x --burn", "x --remove"])
 def test_wrong_usage_is_exit_code_2(line, capsys):
     with pytest.raises(SystemExit) as raised:
-        parsed(parser(), line.split())
+        parse_arguments(parser(), line.split())
     assert raised.value.code == 2 and "usage:" in capsys.readouterr().err
 
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from objstore.cluster.health.convergence import Settlement
+from objstore.cluster.health.convergence import Convergence
 from objstore.ring.formats.ring_file import load
 from tests.support.agents import Agents
 from tests.support.cluster import objstore, until
@@ -78,14 +78,14 @@ def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(node
 def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, monkeypatch):
     second = nodes.all[1].agent
     nodes.settle(1, 2, 3)
-    healed, version = threading.Event(), Settlement.version
+    healed, version = threading.Event(), Convergence.version
 
     def hanging(settlement):
         if settlement.node == "n2":
             healed.wait(60)
         return version(settlement)
 
-    monkeypatch.setattr(Settlement, "version", hanging)
+    monkeypatch.setattr(Convergence, "version", hanging)
     try:
         nodes.round()
         nodes.round()

@@ -8,15 +8,15 @@ import threading
 
 import pytest
 
-from objstore.cli.cluster.status import EXIT_CODES, shown, verdict_lines, watch
+from objstore.cli.cluster.status import EXIT_CODES, format_daemon_row, health_lines, watch
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.drive_state import disk_fact, pendings
-from objstore.cluster.health.rules import Reason, Verdict, reasons, verdict
-from objstore.cluster.status.collect import daemon_fact, gather
-from objstore.consistency.sync_state import Ballot, Votes, withhold
+from objstore.cluster.health.drive_state import count_async_pendings, inspect_drive
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem, overall_health, reasons
+from objstore.cluster.status.collect import daemon_snapshot, gather
+from objstore.consistency.sync_state import SyncState, SyncStateStore, mark_stale
 from objstore.daemon import recon
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 from tests.support.cluster import objstore
 
@@ -57,14 +57,14 @@ def test_a_whole_cluster_has_nothing_against_it(directory):
 
 def test_a_drive_that_has_no_votes_yet_is_named_with_how_many_it_lacks(directory):
     drive = directory.nodes / "n2" / "d1"
-    withhold(Fs(), drive)
+    mark_stale(Fs(), drive)
     facts = gathered(directory)
     assert [disk.voteless for disk in facts.disks] == [0, 3 * 16, 0]
     assert [(reason.what, reason.node) for reason in reasons(facts, NOW_S) if "48 partitions" in reason.text] == [
         ("votes", "n2")
     ]
-    votes = Votes(drive.parent, directory.cache("n2"), "objects", SystemClock())
-    votes.write(Fs(), "d1", Ballot(frozenset(map(str, range(10))), 16))
+    votes = SyncStateStore(drive.parent, directory.cache("n2"), "objects", SystemClock())
+    votes.write(Fs(), "d1", SyncState(frozenset(map(str, range(10))), 16))
     assert [disk.voteless for disk in gathered(directory).disks] == [0, 2 * 16 + 6, 0]
 
 
@@ -80,7 +80,7 @@ def test_copies_of_a_node_that_is_held_down_do_not_answer(directory):
     assert {(fact.ring, tuple(fact.short.items())) for fact in facts.copies} == {
         (ring, ((2, 16),)) for ring in ("account", "container", "object")
     }
-    assert verdict(reasons(gathered(directory, "n2", "n3"), NOW_S)) is Verdict.DATA_AT_RISK
+    assert overall_health(reasons(gathered(directory, "n2", "n3"), NOW_S)) is ClusterHealth.DATA_AT_RISK
 
 
 def test_a_disk_that_is_gone_is_missed_in_every_ring(directory):
@@ -93,7 +93,7 @@ def test_a_disk_that_is_gone_is_missed_in_every_ring(directory):
 def test_a_stalling_disk_costs_only_its_own_facts():
     stop = threading.Event()
     try:
-        assert list(within({"a": stop.wait, "b": lambda: "there"}, 1.0)) == ["b"]
+        assert list(call_with_timeout({"a": stop.wait, "b": lambda: "there"}, 1.0)) == ["b"]
     finally:
         stop.set()
 
@@ -161,13 +161,13 @@ def test_looking_loads_no_code_of_servers_and_no_hub(directory):
     ids=["none", "counts", "types", "not finite"],
 )
 def test_an_entry_of_another_version_is_taken_as_far_as_it_goes(row):
-    fact = daemon_fact({"node": "n1", "daemon": "x", **row}, {1})
+    fact = daemon_snapshot({"node": "n1", "daemon": "x", **row}, {1})
     assert (fact.started_s, fact.failures, fact.is_current) == (None, 0, False)
 
 
 def test_handoffs_that_stayed_are_counted():
     row = {"pid": 1, "counts": {"handoffs": 5, "partitions_removed": 3}}
-    assert daemon_fact(row, {1}).handoffs == 2
+    assert daemon_snapshot(row, {1}).handoffs == 2
 
 
 def pending(device, suffix, name):
@@ -181,8 +181,8 @@ def test_rows_that_wait_are_counted_with_the_age_of_the_oldest(tmp_path):
     pending(tmp_path, "async_pending-1", "b" * 32 + "-1600000000.00000")
     pending(tmp_path, "async_pending-1", "c" * 32 + "-strange")
     (tmp_path / "async_pending" / "file").touch()
-    assert pendings(tmp_path) == (3, False, 1_600_000_000.0)
-    assert pendings(tmp_path, bound=2)[:2] == (2, True)
+    assert count_async_pendings(tmp_path) == (3, False, 1_600_000_000.0)
+    assert count_async_pendings(tmp_path, bound=2)[:2] == (2, True)
 
 
 def test_what_a_disk_says_of_itself(tmp_path):
@@ -191,16 +191,16 @@ def test_what_a_disk_says_of_itself(tmp_path):
     (device / "quarantined" / "containers" / "y").mkdir(parents=True)
     for name in ("accounts/3", "containers/3", "objects/17", "objects-1/18", "objects/strange", "tmp/7"):
         (device / name).mkdir(parents=True)
-    fact = disk_fact("n1", device, mount_check=False)
+    fact = inspect_drive("n1", device, mount_check=False)
     assert (fact.problem, fact.quarantined, fact.pending, fact.partitions) == ("", 2, 0, 4)
     assert fact.size >= fact.avail > 0
-    assert "nothing is mounted at" in disk_fact("n1", device, mount_check=True).problem
-    assert disk_fact("n1", tmp_path / "d2", mount_check=False).problem.startswith("missing")
+    assert "nothing is mounted at" in inspect_drive("n1", device, mount_check=True).problem
+    assert inspect_drive("n1", tmp_path / "d2", mount_check=False).problem.startswith("missing")
 
 
 def test_many_reasons_are_cut_with_a_hint():
-    found = [Reason(Verdict.DEGRADED, "disk", "n1", f"d{index}") for index in range(40)]
-    lines = verdict_lines(Verdict.DEGRADED, found)
+    found = [HealthProblem(ClusterHealth.DEGRADED, "disk", "n1", f"d{index}") for index in range(40)]
+    lines = health_lines(ClusterHealth.DEGRADED, found)
     assert (lines[0], lines[-1]) == (
         "Health: DEGRADED. No data is known to be at risk.",
         "  … and 10 more; --json lists them all",
@@ -208,7 +208,11 @@ def test_many_reasons_are_cut_with_a_hint():
 
 
 def test_the_exit_code_is_that_of_the_verdict():
-    assert [EXIT_CODES[each] for each in (Verdict.OK, Verdict.DEGRADED, Verdict.DATA_AT_RISK)] == [0, 3, 1]
+    assert [EXIT_CODES[each] for each in (ClusterHealth.OK, ClusterHealth.DEGRADED, ClusterHealth.DATA_AT_RISK)] == [
+        0,
+        3,
+        1,
+    ]
 
 
 def test_watching_ends_with_ctrl_c_and_the_last_exit_code():
@@ -228,5 +232,5 @@ def test_a_daemon_s_row_says_what_its_last_pass_did():
         "daemon": "account-reaper",
         "counts": {"objects_deleted": 5, "containers_remaining": 1, "failures": 1, "x": 0},
     }
-    assert shown(row, 0.0)["counts"] == ["containers_remaining=1", "objects_deleted=5"]
-    assert shown({"daemon": "of another version", "counts": 3}, 0.0)["counts"] == []
+    assert format_daemon_row(row, 0.0)["counts"] == ["containers_remaining=1", "objects_deleted=5"]
+    assert format_daemon_row({"daemon": "of another version", "counts": 3}, 0.0)["counts"] == []

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from objstore.cli.main import run_command
-from objstore.cli.terminal import USAGE, Terminal, says_yes, typed
+from objstore.cli.terminal import USAGE, Terminal, decode_input, read_confirmation
 
 LINES = "yes\nZoë\n"
 ENCODED = {
@@ -25,13 +25,13 @@ def stream(data, errors="strict"):
 
 @pytest.mark.parametrize("data", ENCODED.values(), ids=ENCODED)
 def test_what_other_systems_add_means_nothing(data):
-    assert typed(stream(data).read) == LINES
-    assert says_yes(stream(data))
+    assert decode_input(stream(data).read) == LINES
+    assert read_confirmation(stream(data))
 
 
 @pytest.mark.parametrize("errors", ["strict", "surrogateescape"])
 @pytest.mark.parametrize("data, said", OTHERS.values(), ids=OTHERS)
 def test_another_encoding_ends_a_command_with_a_line_that_names_it(data, said, errors):
     terminal = Terminal(io.StringIO(), io.StringIO(), {})
-    assert run_command(lambda: len(typed(stream(data, errors).read)), terminal) == USAGE
+    assert run_command(lambda: len(decode_input(stream(data, errors).read)), terminal) == USAGE
     assert terminal.stderr.getvalue() == f"objstore: {said}\n"

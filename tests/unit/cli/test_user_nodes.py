@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.admin.users.user_file import NewUser, UserFile
-from objstore.cluster.agent.rpc import Refusing, UserLine
+from objstore.cluster.agent.rpc import AgentRefused, UserLine
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
@@ -78,6 +78,6 @@ def test_nobody_is_forgotten_by_pushing_a_user_that_is_not_here(agents):
 def test_a_line_that_is_none_is_refused_by_the_other_node(agents, value):
     first = agents.first()
     before = known(first)
-    with pytest.raises(Refusing, match="127.0.0.1"):
+    with pytest.raises(AgentRefused, match="127.0.0.1"):
         agents.blocking(lambda: first.calls.change_user(first.peer, UserLine("a", "b", value)))
     assert known(first) == before

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.client.errors import ClientError
-from objstore.client.transfer.download_directory import Landing
-from objstore.client.transfer.download_range import AT_ONCE_MAX, Damaged, Stretch, grouped
-from objstore.client.transfer.local_tree import LeftOut, LocalFile, walk
-from objstore.client.transfer.segments import Piece
+from objstore.client.transfer.download_directory import DownloadDirectory
+from objstore.client.transfer.download_range import RANGE_BYTES_MAX, DownloadCorrupt, DownloadRange, grouped
+from objstore.client.transfer.local_tree import ExcludedFile, LocalFile, walk
+from objstore.client.transfer.segments import ManifestSegment
 
 
 def never():
@@ -56,21 +56,21 @@ def test_links_that_are_followed_end_where_they_go_round(tmp_path):
     (tmp_path / "broken").symlink_to("nowhere")
     items = list(walk(str(tmp_path), follows_links=True))
     assert [item.relative for item in items if isinstance(item, LocalFile)] == ["d/f"]
-    assert sorted(item.is_error for item in items if isinstance(item, LeftOut)) == [False, True]
+    assert sorted(item.is_error for item in items if isinstance(item, ExcludedFile)) == [False, True]
 
 
 def test_a_name_that_is_no_text_is_an_error(tmp_path):
     with open(os.fsencode(tmp_path) + b"/\xff", "wb"):
         pass
     (item,) = walk(str(tmp_path))
-    assert isinstance(item, LeftOut) and item.is_error and "UTF-8" in item.why
+    assert isinstance(item, ExcludedFile) and item.is_error and "UTF-8" in item.why
 
 
 # Where downloads land
 
 
 def test_a_file_has_its_name_only_when_it_is_whole(tmp_path):
-    landing = Landing(str(tmp_path / "new"))
+    landing = DownloadDirectory(str(tmp_path / "new"))
     with landing.part(("a", "b"), "e" * 32) as part:
         part.write(b"half", 0)
     (left,) = (tmp_path / "new" / "a").iterdir()
@@ -84,7 +84,7 @@ def test_a_file_has_its_name_only_when_it_is_whole(tmp_path):
 
 
 def test_another_version_does_not_take_the_bytes_of_the_first(tmp_path):
-    landing = Landing(str(tmp_path))
+    landing = DownloadDirectory(str(tmp_path))
     with landing.part(("f",), "one") as part:
         part.write(b"first", 0)
     with landing.part(("f",), "two") as part:
@@ -92,7 +92,7 @@ def test_another_version_does_not_take_the_bytes_of_the_first(tmp_path):
 
 
 def test_two_copies_to_one_file_do_not_mix(tmp_path):
-    landing = Landing(str(tmp_path))
+    landing = DownloadDirectory(str(tmp_path))
     with landing.part(("f",), "e"), pytest.raises(ClientError, match="another download"), landing.part(("f",), "e"):
         pass
 
@@ -102,7 +102,7 @@ def test_path_tricks_links_are_not_followed(tmp_path):
     (tmp_path / "out").mkdir()
     (tmp_path / "in" / "dir").symlink_to(tmp_path / "out")
     (tmp_path / "in" / "file").write_bytes(b"")
-    landing = Landing(str(tmp_path / "in"))
+    landing = DownloadDirectory(str(tmp_path / "in"))
     for parts in (("dir", "f"), ("file", "f")):
         with pytest.raises(OSError, match="expected a directory"), landing.part(parts, "e"):
             pass
@@ -116,7 +116,7 @@ def test_path_tricks_links_are_not_followed(tmp_path):
 
 @pytest.mark.parametrize("etag", ["../../x", "a/b", "", "x" * 300, "\0"])
 def test_path_tricks_of_an_etag(tmp_path, etag):
-    with Landing(str(tmp_path)).part(("f",), etag) as part:
+    with DownloadDirectory(str(tmp_path)).part(("f",), etag) as part:
         part.write(b"x", 0)
         part.commit(1, None)
     assert [path.name for path in tmp_path.iterdir()] == ["f"]
@@ -128,7 +128,7 @@ def test_path_tricks_of_an_etag(tmp_path, etag):
 def pieces_of(parts):
     found, start = [], 0
     for part in parts:
-        found.append(Piece(start, len(part), hashlib.md5(part).hexdigest()))
+        found.append(ManifestSegment(start, len(part), hashlib.md5(part).hexdigest()))
         start += len(part)
     return found
 
@@ -139,7 +139,7 @@ contents = st.lists(st.binary(min_size=1, max_size=20), min_size=1, max_size=6)
 @given(contents, st.lists(st.integers(1, 30)))
 def test_pieces_are_checked_however_they_come(parts, sizes):
     body = b"".join(parts)
-    stretch = Stretch(pieces_of(parts))
+    stretch = DownloadRange(pieces_of(parts))
     for size in [*sizes, len(body)]:
         if not stretch.left_bytes:
             break
@@ -152,13 +152,13 @@ def test_pieces_are_checked_however_they_come(parts, sizes):
 def test_one_wrong_byte_is_noticed(parts, data):
     body = bytearray(b"".join(parts))
     body[data.draw(st.integers(0, len(body) - 1))] ^= 1 << data.draw(st.integers(0, 7))
-    with pytest.raises(Damaged):
-        Stretch(pieces_of(parts)).feed(bytes(body))
+    with pytest.raises(DownloadCorrupt):
+        DownloadRange(pieces_of(parts)).feed(bytes(body))
 
 
 def test_more_than_was_asked_for_is_noticed():
-    with pytest.raises(Damaged, match="more bytes"):
-        Stretch(pieces_of([b"abc"])).feed(b"abcd")
+    with pytest.raises(DownloadCorrupt, match="more bytes"):
+        DownloadRange(pieces_of([b"abc"])).feed(b"abcd")
 
 
 @pytest.mark.parametrize(
@@ -166,27 +166,31 @@ def test_more_than_was_asked_for_is_noticed():
     [(b"", 0), (b"abc", 0), (b"abcdef", 6), (b"abcdefgh", 6), (b"XXcdefghi", 0), (b"abcdefXXX", 6), (b"abcdefghi", 9)],
 )
 def test_segments_that_are_there_are_not_fetched_again(tmp_path, left, goes_on_at):
-    with Landing(str(tmp_path)).part(("f",), "e") as part:
+    with DownloadDirectory(str(tmp_path)).part(("f",), "e") as part:
         part.write(left, 0)
-        stretch = Stretch(pieces_of([b"abcdef", b"ghi"]))
-        stretch.take_up(part, never)
+        stretch = DownloadRange(pieces_of([b"abcdef", b"ghi"]))
+        stretch.resume_from(part, never)
         assert stretch.position == goes_on_at
 
 
 def test_one_piece_goes_on_after_what_is_there(tmp_path):
-    with Landing(str(tmp_path)).part(("f",), "e") as part:
+    with DownloadDirectory(str(tmp_path)).part(("f",), "e") as part:
         part.write(b"abc", 0)
-        stretch = Stretch(pieces_of([b"abcdef"]))
-        stretch.take_up(part, never)
+        stretch = DownloadRange(pieces_of([b"abcdef"]))
+        stretch.resume_from(part, never)
         stretch.feed(b"def")
         part.restart()
         part.write(b"abX", 0)
-        stretch = Stretch(pieces_of([b"abcdef"]))
-        stretch.take_up(part, never)
-        with pytest.raises(Damaged):
+        stretch = DownloadRange(pieces_of([b"abcdef"]))
+        stretch.resume_from(part, never)
+        with pytest.raises(DownloadCorrupt):
             stretch.feed(b"def")
 
 
 def test_small_segments_are_asked_for_together():
-    parts = [Piece(number * 10, 10) for number in range(5)] + [Piece(50, 0), Piece(50, AT_ONCE_MAX), Piece(99, 1)]
+    parts = [ManifestSegment(number * 10, 10) for number in range(5)] + [
+        ManifestSegment(50, 0),
+        ManifestSegment(50, RANGE_BYTES_MAX),
+        ManifestSegment(99, 1),
+    ]
     assert [len(group) for group in grouped(parts)] == [5, 1, 1]

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from objstore.client.errors import ClientError
-from objstore.client.login import Answer, Given, KeystoneV3, PasswordV1, Storage
+from objstore.client.login import ApiResponse, ExistingToken, KeystoneV3, PasswordV1, StorageEndpoint
 from objstore.client.session import Session
 from tests.support import scripted_swift
 
@@ -30,7 +30,7 @@ def keystone():
 def test_version_1():
     login = PasswordV1("http://h/auth/v1.0", "a:u", "k")
     assert login.question.headers == {"X-Auth-User": "a:u", "X-Auth-Key": "k"}
-    assert login.storage(Answer(200, {"x-storage-url": "http://h/v1/A/", "x-auth-token": "t"})) == Storage(
+    assert login.storage(ApiResponse(200, {"x-storage-url": "http://h/v1/A/", "x-auth-token": "t"})) == StorageEndpoint(
         "http://h/v1/A", "t"
     )
 
@@ -48,17 +48,17 @@ def test_keystone_is_asked_for_a_token_of_a_project(url):
 def test_the_catalog_says_where_the_account_is(region, url):
     login = KeystoneV3("http://id", "a", "p", PROJECT, {}, region)
     body = catalog(endpoint("http://in", "internal"), endpoint("http://one"), endpoint("http://two/", region="two"))
-    assert login.storage(Answer(201, {"x-subject-token": "t"}, body)) == Storage(url, "t")
+    assert login.storage(ApiResponse(201, {"x-subject-token": "t"}, body)) == StorageEndpoint(url, "t")
 
 
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        (Answer(401, {}), "login failed"),
-        (Answer(201, {}), "login failed"),
-        (Answer(201, {"x-subject-token": "t"}, b"x"), "no valid service catalog"),
-        (Answer(201, {"x-subject-token": "t"}, b'{"token": {}}'), "no valid service catalog"),
-        (Answer(201, {"x-subject-token": "t"}, catalog()), "no public object-store endpoint"),
+        (ApiResponse(401, {}), "login failed"),
+        (ApiResponse(201, {}), "login failed"),
+        (ApiResponse(201, {"x-subject-token": "t"}, b"x"), "no valid service catalog"),
+        (ApiResponse(201, {"x-subject-token": "t"}, b'{"token": {}}'), "no valid service catalog"),
+        (ApiResponse(201, {"x-subject-token": "t"}, catalog()), "no public object-store endpoint"),
     ],
 )
 def test_an_answer_that_lets_nobody_in(keystone, answer, said):
@@ -68,8 +68,8 @@ def test_an_answer_that_lets_nobody_in(keystone, answer, said):
 
 
 def test_what_is_known_is_not_asked_for():
-    login = Given("http://h/v1/A/", "t")
-    assert login.question is None and login.storage(Answer(0, {})) == Storage("http://h/v1/A", "t")
+    login = ExistingToken("http://h/v1/A/", "t")
+    assert login.question is None and login.storage(ApiResponse(0, {})) == StorageEndpoint("http://h/v1/A", "t")
 
 
 def test_a_request_goes_where_the_catalog_says_with_the_token_of_keystone(proxy):

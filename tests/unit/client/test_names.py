@@ -9,10 +9,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.client.errors import ClientError
-from objstore.client.location import Place, is_remote, parse, segments_container
-from objstore.client.transfer.file_names import NoFileName, name_of, parts_of
-from objstore.client.transfer.merge_join import joined
-from objstore.client.transfer.segments import Piece, cut, manifest_etag, read_manifest, segments_prefix
+from objstore.client.location import RemoteLocation, is_remote, parse, segments_container
+from objstore.client.transfer.file_names import InvalidFileName, name_of, parts_of
+from objstore.client.transfer.merge_join import merge_join
+from objstore.client.transfer.segments import (
+    ManifestSegment,
+    manifest_etag,
+    plan_segments,
+    read_manifest,
+    segments_prefix,
+)
 
 names = st.text(st.characters(codec="utf-8", exclude_characters="\0"), min_size=1, max_size=20)
 wild = st.text(st.characters(codec="utf-8"), max_size=60)
@@ -21,13 +27,13 @@ wild = st.text(st.characters(codec="utf-8"), max_size=60)
 @pytest.mark.parametrize(
     ("text", "place"),
     [
-        ("objstore:", Place()),
-        ("objstore:c", Place("c")),
-        ("c/", Place("c")),
-        ("objstore:c/o", Place("c", "o")),
-        ("c//o/", Place("c", "/o/")),
-        ("objstore:objstore:c/a:b", Place("objstore:c", "a:b")),
-        ("c/../ü %41?#", Place("c", "../ü %41?#")),
+        ("objstore:", RemoteLocation()),
+        ("objstore:c", RemoteLocation("c")),
+        ("c/", RemoteLocation("c")),
+        ("objstore:c/o", RemoteLocation("c", "o")),
+        ("c//o/", RemoteLocation("c", "/o/")),
+        ("objstore:objstore:c/a:b", RemoteLocation("objstore:c", "a:b")),
+        ("c/../ü %41?#", RemoteLocation("c", "../ü %41?#")),
     ],
 )
 def test_a_place(text, place):
@@ -47,9 +53,9 @@ def test_only_a_word_in_front_makes_a_place():
 @pytest.mark.parametrize(
     ("place", "below", "child"),
     [
-        (Place("c"), "", "x/y"),
-        (Place("c", "dir"), "dir/", "dir/x/y"),
-        (Place("c", "dir/"), "dir/", "dir/x/y"),
+        (RemoteLocation("c"), "", "x/y"),
+        (RemoteLocation("c", "dir"), "dir/", "dir/x/y"),
+        (RemoteLocation("c", "dir/"), "dir/", "dir/x/y"),
     ],
 )
 def test_what_is_below_a_place(place, below, child):
@@ -65,7 +71,7 @@ def test_a_segments_container_has_a_name_that_a_container_may_have():
 def test_path_tricks_no_name_leads_out_of_where_it_goes(name):
     try:
         parts = parts_of(name)
-    except NoFileName:
+    except InvalidFileName:
         return
     path = PurePosixPath("/root").joinpath(*parts)
     assert ".." not in path.parts and path.parts[:2] == ("/", "root") and len(path.parts) == 2 + len(parts)
@@ -76,29 +82,29 @@ def test_path_tricks_no_name_leads_out_of_where_it_goes(name):
     "name", ["", "..", "a/..", "./a", "/a", "a//b", "a/", "a\0b", "é" * 128, "a/" + "x" * 256, "\udc80"]
 )
 def test_names_that_no_file_can_have(name):
-    with pytest.raises(NoFileName):
+    with pytest.raises(InvalidFileName):
         parts_of(name)
 
 
 @given(st.sets(names, max_size=20), st.sets(names, max_size=20))
 def test_two_sorted_streams_are_joined_as_a_dictionary_would(left, right):
-    found = list(joined(sorted(left), sorted(right), str, str))
+    found = list(merge_join(sorted(left), sorted(right), str, str))
     assert found == [(name, name if name in right else None) for name in sorted(left)]
 
 
 @given(st.lists(names, max_size=10), st.lists(names, max_size=10))
 def test_streams_that_are_not_sorted_find_nobody_wrong(left, right):
-    assert all(other in (None, name) for name, other in joined(left, right, str, str))
+    assert all(other in (None, name) for name, other in merge_join(left, right, str, str))
 
 
 @given(st.integers(1, 10**9), st.integers(1, 10**6), st.integers(1, 1000), st.integers(1, 10**7))
 def test_a_file_is_cut_without_a_gap(size, wished, count_max, size_max):
-    place = Place("c", "o")
+    place = RemoteLocation("c", "o")
     if size > count_max * size_max:
         with pytest.raises(ClientError):
-            cut(place, size, "v", wished, count_max, size_max)
+            plan_segments(place, size, "v", wished, count_max, size_max)
         return
-    plan = cut(place, size, "v", wished, count_max, size_max)
+    plan = plan_segments(place, size, "v", wished, count_max, size_max)
     assert len(plan.starts) <= count_max and plan.segment_bytes <= size_max
     last = plan.starts[-1]
     assert last + plan.size_at(last) == size and plan.size_at(last) > 0
@@ -139,5 +145,5 @@ def test_a_manifest_that_is_none_is_said(body):
 
 
 def test_the_etag_of_a_large_object_is_that_of_its_segments_etags():
-    parts = [Piece(0, 1, "a" * 32), Piece(1, 1, "b" * 32)]
+    parts = [ManifestSegment(0, 1, "a" * 32), ManifestSegment(1, 1, "b" * 32)]
     assert manifest_etag(parts) == hashlib.md5(b"a" * 32 + b"b" * 32).hexdigest()

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from objstore.client.account import Account
-from objstore.client.errors import ClientError, Refused, Stopped
-from objstore.client.exchange import Bytes
-from objstore.client.login import Given, PasswordV1
+from objstore.client.errors import ClientError, RequestRefused, Stopped
+from objstore.client.exchange import BytesBody
+from objstore.client.login import ExistingToken, PasswordV1
 from objstore.client.session import PAUSE_MAX_S, Session
 from tests.support.scripted_swift import Answer
 
@@ -28,13 +28,13 @@ def test_a_token_that_is_refused_is_asked_for_anew_once(proxy, account):
     account.put("/c")
     assert [token for _, _, token in proxy.requests] == ["tk1", "tk2"]
     proxy.script = [Answer(401)]
-    with pytest.raises(Refused, match="status 401"):
+    with pytest.raises(RequestRefused, match="status 401"):
         account.put("/c")
     assert proxy.tokens == 3
 
 
 def test_a_token_that_was_given_is_not_asked_for(proxy):
-    session = Session(Given(proxy.url.replace("/auth/v1.0", "/v1/AUTH_y"), "tk"))
+    session = Session(ExistingToken(proxy.url.replace("/auth/v1.0", "/v1/AUTH_y"), "tk"))
     Account(session).put("/c")
     session.close()
     assert (proxy.requests, proxy.tokens) == ([("PUT", "/v1/AUTH_y/c", "tk")], 0)
@@ -59,8 +59,8 @@ def test_what_fails_is_tried_again_with_growing_pauses(proxy, account, pauses):
 
 def test_what_would_not_be_the_same_twice_is_asked_once(proxy, session, pauses):
     proxy.script = [Answer(503)]
-    with pytest.raises(Refused):
-        session.request("POST", "/c", body=Bytes(b"x"), repeats=False)
+    with pytest.raises(RequestRefused):
+        session.request("POST", "/c", body=BytesBody(b"x"), repeats=False)
     assert (len(proxy.requests), pauses) == (1, [])
 
 
@@ -69,7 +69,7 @@ def test_what_would_be_answered_the_same_again_is_not_tried(proxy, account, paus
     proxy.script = [
         Answer(status, b"<html><h1>No</h1><p>the reason &amp; more</p></html>", {"Content-Type": "text/html"})
     ]
-    with pytest.raises(Refused, match=rf"status {status} \(No the reason & more\)"):
+    with pytest.raises(RequestRefused, match=rf"status {status} \(No the reason & more\)"):
         account.put("/c")
     assert (len(proxy.requests), pauses) == (1, [])
 
@@ -135,7 +135,7 @@ def test_a_listing_is_read_to_its_end(proxy, account):
     assert proxy.requests[-1][1].endswith("&prefix=a&marker=b%26c")
     proxy.script = [Answer(404)]
     assert names(account.objects("none", is_unseen_empty=True)) == []
-    with pytest.raises(Refused):
+    with pytest.raises(RequestRefused):
         names(account.objects("none"))
 
 
@@ -192,7 +192,7 @@ def test_a_key_is_in_no_error_and_no_text(proxy, account):
     with pytest.raises(ClientError) as raised:
         account.put("/c")
     assert "k" not in str(raised.value).replace("http", "").split()
-    assert "secret" not in repr(PasswordV1("http://h/", "u", "secret")) + repr(Given("http://h/", "secret"))
+    assert "secret" not in repr(PasswordV1("http://h/", "u", "secret")) + repr(ExistingToken("http://h/", "secret"))
 
 
 @pytest.mark.parametrize(

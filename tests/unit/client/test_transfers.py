@@ -7,15 +7,15 @@ import threading
 import pytest
 
 from objstore.client.errors import ClientError, Stopped
-from objstore.client.location import Place
+from objstore.client.location import RemoteLocation
 from objstore.client.transfer.download import Downloader
-from objstore.client.transfer.download_directory import Landing
+from objstore.client.transfer.download_directory import DownloadDirectory
 from objstore.client.transfer.file_content import FileRegion
 from objstore.client.transfer.local_tree import file_at
-from objstore.client.transfer.planner import Copying, CopyOptions
+from objstore.client.transfer.planner import CopyOptions, CopyPlanner
 from objstore.client.transfer.server_copy import ServerCopier
 from objstore.client.transfer.upload import Uploader, UploadOptions
-from objstore.client.transfer.workers import Done, Job, Kind, Progress, Workers
+from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, TransferProgress, Workers
 from tests.support.scripted_swift import Answer
 
 BODY = bytes(range(256)) * 40
@@ -30,7 +30,9 @@ def workers(session):
 @pytest.fixture
 def download(account, workers, tmp_path):
     def run():
-        return Downloader(account, workers).download(Place("c", "o"), None, Landing(str(tmp_path)), ("f",))
+        return Downloader(account, workers).download(
+            RemoteLocation("c", "o"), None, DownloadDirectory(str(tmp_path)), ("f",)
+        )
 
     return run
 
@@ -58,7 +60,7 @@ def test_a_body_that_breaks_off_goes_on_where_it_was(proxy, download, tmp_path):
         return part_of(BODY, start)
 
     proxy.script = [stored(), stored(cut=5000), rest]
-    assert download().kind is Kind.COPIED
+    assert download().kind is JobStatus.COPIED
     assert (tmp_path / "f").read_bytes() == BODY
 
 
@@ -81,7 +83,7 @@ def test_wrong_bytes_never_get_the_name(proxy, download, tmp_path):
 def test_an_object_that_is_replaced_meanwhile_is_fetched_as_it_is_then(proxy, download, tmp_path):
     new = b"new" * 1000
     proxy.script = [stored(), stored(cut=5000), Answer(412), stored(new), stored(new)]
-    assert download().kind is Kind.COPIED
+    assert download().kind is JobStatus.COPIED
     assert (tmp_path / "f").read_bytes() == new
 
 
@@ -105,7 +107,7 @@ def test_an_answer_to_another_question_is_not_taken(proxy, download, tmp_path, a
 def test_what_is_there_is_not_fetched(proxy, download, tmp_path):
     (tmp_path / "f").write_bytes(BODY)
     proxy.script = [stored()]
-    assert download().kind is Kind.SKIPPED
+    assert download().kind is JobStatus.SKIPPED
     assert [method for method, _, _ in proxy.requests] == ["HEAD"]
 
 
@@ -124,14 +126,14 @@ def upload(account, workers, tmp_path):
 
     def run(**options):
         file = file_at(str(tmp_path / "f"), "f")
-        return Uploader(account, workers, UploadOptions(**options)).upload(file, Place("c", "o"), None)
+        return Uploader(account, workers, UploadOptions(**options)).upload(file, RemoteLocation("c", "o"), None)
 
     return run
 
 
 def test_the_checksum_goes_in_front(proxy, upload):
     proxy.script = [Answer(204), Answer(200, b"{}"), Answer(201, headers={"ETag": MD5})]
-    assert upload().kind is Kind.COPIED
+    assert upload().kind is JobStatus.COPIED
     assert (proxy.requests[-1][0], proxy.sent[-1]["etag"], proxy.bodies[-1]) == ("PUT", MD5, BODY)
 
 
@@ -173,7 +175,10 @@ def test_a_large_object_keeps_its_headers(proxy, account, workers):
         return {"HEAD": large, "GET": read, "PUT": Answer(201, headers={"ETag": MD5})}[request.command]
 
     proxy.script = [answer]
-    assert ServerCopier(account, workers).copy(Place("c", "o"), Place("c", "p"), None).kind is Kind.COPIED
+    assert (
+        ServerCopier(account, workers).copy(RemoteLocation("c", "o"), RemoteLocation("c", "p"), None).kind
+        is JobStatus.COPIED
+    )
     assert "multipart-manifest=put" in proxy.requests[-1][1]
     assert proxy.sent[-1].items() >= kept.items() and "via" not in proxy.sent[-1]
 
@@ -188,7 +193,7 @@ def test_what_is_sent_again_counts_once(tmp_path):
 
 
 def test_what_can_never_be_is_said_before_anything_is_asked(proxy, account, workers, tmp_path):
-    copying = Copying(account, workers, CopyOptions(is_recursive=True))
+    copying = CopyPlanner(account, workers, CopyOptions(is_recursive=True))
     for sources, to in ([["a"], "b"], [[str(tmp_path)], "objstore:"], [["objstore:c/a"], "objstore:c/a/b"]):
         with pytest.raises(ClientError):
             copying.jobs(sources, to)
@@ -199,7 +204,7 @@ def test_what_can_never_be_is_said_before_anything_is_asked(proxy, account, work
 
 
 def job(name, do=None):
-    return Job(name, "", 1, do or (lambda: Done(Kind.COPIED, name)))
+    return TransferJob(name, "", 1, do or (lambda: JobResult(JobStatus.COPIED, name)))
 
 
 def failing(error):
@@ -212,7 +217,11 @@ def failing(error):
 def test_failures_are_said_and_the_rest_goes_on():
     jobs = [job("a"), job("b", failing(OSError(13, "no", "/b"))), job("c", failing(ClientError("c is bad")))]
     found = {done.source: (done.kind, done.why) for done in Workers(2, lambda: None).run(jobs)}
-    assert found == {"a": (Kind.COPIED, ""), "b": (Kind.FAILED, "no: /b"), "c": (Kind.FAILED, "c is bad")}
+    assert found == {
+        "a": (JobStatus.COPIED, ""),
+        "b": (JobStatus.FAILED, "no: /b"),
+        "c": (JobStatus.FAILED, "c is bad"),
+    }
 
 
 def test_jobs_are_drawn_as_there_is_room():
@@ -222,7 +231,7 @@ def test_jobs_are_drawn_as_there_is_room():
     def stream():
         for number in range(1000):
             drawn.append(number)
-            yield job(str(number), lambda: gate.wait() and Done(Kind.COPIED, ""))
+            yield job(str(number), lambda: gate.wait() and JobResult(JobStatus.COPIED, ""))
 
     results = Workers(2, lambda: None).run(stream(), tick=gate.set)
     next(results)
@@ -259,14 +268,15 @@ def test_pieces_of_one_file_share_the_slots_with_other_files():
 
     workers = Workers(3, lambda: None)
     jobs = [
-        job(str(n), lambda: Done(Kind.COPIED, "", size_bytes=sum(workers.pieces(range(50), piece)))) for n in range(6)
+        job(str(n), lambda: JobResult(JobStatus.COPIED, "", size_bytes=sum(workers.pieces(range(50), piece))))
+        for n in range(6)
     ]
     assert [done.size_bytes for done in workers.run(jobs)] == [sum(range(50))] * 6
     assert most[0] <= 3
 
 
 def test_progress_adds_up_whatever_happens():
-    progress = Progress()
+    progress = TransferProgress()
     workers = Workers(2, lambda: None, progress)
 
     def work():

@@ -35,7 +35,7 @@ def test_a_cluster_gets_its_console_once_on_a_port_of_its_own(directory):
 def test_it_leaves_alone_the_ports_of_rsync_and_of_the_agent_which_do_not_listen_yet(tmp_path):
     directory, ports = ClusterDirectory(tmp_path / "c"), PortBlock()
     plan = InitPlan(part_power=4, port=ports.first, base_port=ports.first + 20, ip="127.0.0.1")
-    found = drives.found([tmp_path / "d1"], Fs())
+    found = drives.prepare_drives([tmp_path / "d1"], Fs())
     node = first_node.FirstNode("z1", found, "127.0.0.1", ports.first + 10, rsync_port=ports.first + 11)
     first_node.initialise(directory, plan, node, Fs())
     console_file.make(directory, Fs())
@@ -82,7 +82,9 @@ def test_origins_that_an_operator_has_named_stay(tmp_path, defaults, section, ex
     file.write_text(
         f"[DEFAULT]\n{defaults}\n[pipeline:main]\npipeline = x y\n[app:y]\nuse = egg:objstore#proxy\n{section}\n"
     )
-    assert console_origins.admitted(read_ini(file), [ORIGIN]).pairs("app:y")["cors_allow_origin"] == expected
+    assert (
+        console_origins.with_origins_allowed(read_ini(file), [ORIGIN]).pairs("app:y")["cors_allow_origin"] == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -94,8 +96,8 @@ def test_origins_that_an_operator_has_named_stay(tmp_path, defaults, section, ex
     ],
 )
 def test_origins_are_those_of_the_address(address, has_tls, origins):
-    assert console_origins.of(address, has_tls=has_tls) == origins
+    assert console_origins.origins_of(address, has_tls=has_tls) == origins
 
 
 def test_on_all_addresses_it_is_every_one_of_this_machine():
-    assert {ORIGIN, "http://localhost:8090"} < set(console_origins.of(("0.0.0.0", 8090), has_tls=False))
+    assert {ORIGIN, "http://localhost:8090"} < set(console_origins.origins_of(("0.0.0.0", 8090), has_tls=False))

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.cluster.rebalance.changes import Continue, DrainNode, RemoveNode
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.ring.formats.ring_file import load
 from tests.support.clock import SimClock
 from tests.support.ring_holder import make_etc, node
@@ -16,7 +16,7 @@ class Rings:
 
     def __init__(self, etc):
         self.etc, self.clock = make_etc(etc, ("object",), nodes=6, drives=1, part_power=6), SimClock()
-        self.holder = Holder(self.etc, None, self.clock)
+        self.holder = RingCoordinator(self.etc, None, self.clock)
         self.first = self.ring()
         self.apply(DrainNode(node(1)))
 
@@ -84,4 +84,4 @@ def test_continue_ends_the_moves_after_min_part_hours_and_says_so(rings):
 def test_a_holder_whose_manifest_does_not_mention_the_moves_finds_them_in_the_rings(rings):
     manifest = rings.holder.following()
     (rings.etc / "rings.json").write_bytes(replace(manifest, is_moving=False).to_bytes())
-    assert Holder(rings.etc, None, rings.clock).following() == manifest
+    assert RingCoordinator(rings.etc, None, rings.clock).following() == manifest

@@ -6,14 +6,14 @@ import shutil
 import pytest
 
 from objstore.cluster.agent import join
-from objstore.cluster.agent.admission import Admission
+from objstore.cluster.agent.admission import NodeAdmission
 from objstore.cluster.agent.join import JoinError
-from objstore.cluster.agent.join_draft import DRAFT, resumed
+from objstore.cluster.agent.join_draft import DRAFT, load_state
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.rebalance.messages import HolderRefused
+from objstore.cluster.rebalance.messages import CoordinatorRefused
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.trust.channel import exchange
-from objstore.cluster.trust.cluster_key import KeyRing, Phase, key_body
+from objstore.cluster.trust.cluster_key import ClusterKeyStore, RotationPhase, key_body
 from objstore.cluster.trust.signature import signed
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
@@ -31,7 +31,7 @@ def agents(tmp_path):
 
 
 def key_of(node):
-    return KeyRing(node.etc, Fs()).current
+    return ClusterKeyStore(node.etc, Fs()).current
 
 
 def phases(agents):
@@ -55,7 +55,7 @@ def test_all_nodes_sign_with_another_key_and_the_old_one_opens_nothing(agents):
     code, output, error = agents.blocking(objstore, "node", "rotate-key", agents.nodes[2].directory.root)
     assert (code, error) == (0, "") and "generation 1" in output
     keys = {key_of(node).signing for node in agents.nodes}
-    assert len(keys) == 1 and old not in keys and phases(agents) == [Phase.SETTLED] * 3
+    assert len(keys) == 1 and old not in keys and phases(agents) == [RotationPhase.SETTLED] * 3
     assert not [node for node in agents.nodes if is_heard_with(agents, old, node)]
     agents.nodes[0].round()
     assert not agents.nodes[0].agent._distribution.silent()
@@ -63,13 +63,13 @@ def test_all_nodes_sign_with_another_key_and_the_old_one_opens_nothing(agents):
     assert not [key for key in (old, *keys) if key.hex() in text]
     agents.join("z4")
     assert "generation 2" in rotate(agents)
-    assert phases(agents) == [Phase.SETTLED] * 4
+    assert phases(agents) == [RotationPhase.SETTLED] * 4
 
 
 def test_with_a_node_away_no_rotation_begins(agents):
     agents.nodes[1].stop()
     before = [key_of(node) for node in agents.nodes]
-    with pytest.raises(HolderRefused, match="start the node, or remove it with"):
+    with pytest.raises(CoordinatorRefused, match="start the node, or remove it with"):
         rotate(agents)
     assert [key_of(node) for node in agents.nodes] == before
 
@@ -77,55 +77,55 @@ def test_with_a_node_away_no_rotation_begins(agents):
 def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_back(agents):
     first, second, third = agents.nodes
     old = key_of(first).signing
-    first.agent._rotation.begin(first.agent._distribution.key_stamps())
+    first.agent._rotation.begin(first.agent._distribution.key_versions())
     second.stop()
     for _ in range(3):
         first.round()
-    assert phases(agents) == [Phase.ANNOUNCED, Phase.SETTLED, Phase.ANNOUNCED]
+    assert phases(agents) == [RotationPhase.ANNOUNCED, RotationPhase.SETTLED, RotationPhase.ANNOUNCED]
     # Everybody is heard meanwhile, also commands of a node that knows the old key only.
     assert is_heard_with(agents, old, first) and is_heard_with(agents, old, third)
     assert "n2 has not confirmed it yet; the old key stays valid until then" in rotate(agents)
     second.start()
     for _ in range(4):
         first.round()
-    assert phases(agents) == [Phase.SETTLED] * 3
+    assert phases(agents) == [RotationPhase.SETTLED] * 3
     assert not is_heard_with(agents, old, second)
 
 
 def test_agents_that_start_again_in_the_middle_go_on(agents):
     first = agents.nodes[0]
-    first.agent._rotation.begin(first.agent._distribution.key_stamps())
+    first.agent._rotation.begin(first.agent._distribution.key_versions())
     for _ in range(6):
         for node in agents.nodes:
             node.stop()
         for node in agents.nodes:
             node.start()
         first.round()
-    assert phases(agents) == [Phase.SETTLED] * 3
+    assert phases(agents) == [RotationPhase.SETTLED] * 3
 
 
 def test_a_holder_that_took_over_in_the_middle_ends_it(agents):
     first, second, third = agents.nodes
-    first.agent._rotation.begin(first.agent._distribution.key_stamps())
+    first.agent._rotation.begin(first.agent._distribution.key_versions())
     first.round()
-    assert key_of(second).phase is Phase.ANNOUNCED
+    assert key_of(second).phase is RotationPhase.ANNOUNCED
     first.stop()
     agents.blocking(lambda: second.client().take_over(is_lost=True))
     first.start()
     for _ in range(5):
         second.round()
-    assert phases(agents) == [Phase.SETTLED] * 3
+    assert phases(agents) == [RotationPhase.SETTLED] * 3
     assert len({key_of(node).signing for node in agents.nodes}) == 1
 
 
 def test_a_node_that_joins_in_the_middle_has_both_keys(agents):
     first = agents.nodes[0]
-    first.agent._rotation.begin(first.agent._distribution.key_stamps())
+    first.agent._rotation.begin(first.agent._distribution.key_versions())
     fourth = agents.join("z4")
     assert key_of(fourth) == key_of(first)
     for _ in range(4):
         first.round()
-    assert phases(agents) == [Phase.SETTLED] * 4
+    assert phases(agents) == [RotationPhase.SETTLED] * 4
 
 
 def test_a_token_that_was_given_out_before_buys_nothing_afterwards(agents):
@@ -139,11 +139,11 @@ def test_a_token_that_was_given_out_before_buys_nothing_afterwards(agents):
 def test_only_the_holder_of_this_term_brings_keys(agents):
     first, second, third = agents.nodes
     body = key_body(key_of(first).announcing(bytes(32), 9), 0)
-    with pytest.raises(HolderRefused, match="of term 0 is refused"):
+    with pytest.raises(CoordinatorRefused, match="of term 0 is refused"):
         agents.blocking(lambda: third.calls.push_key(second.peer, body))
-    with pytest.raises(HolderRefused, match="is refused"):
+    with pytest.raises(CoordinatorRefused, match="is refused"):
         agents.blocking(lambda: third.calls.push_key(first.peer, key_body(key_of(first).announcing(bytes(32), 9), 1)))
-    assert phases(agents) == [Phase.SETTLED] * 3
+    assert phases(agents) == [RotationPhase.SETTLED] * 3
 
 
 # Machines that have shown their token before, and ask to be nodes only now
@@ -178,19 +178,19 @@ def test_the_old_key_stays_good_for_a_machine_that_is_about_to_join(agents):
     expected |= dict.fromkeys(expected, float("inf"))  # However long this test takes.
     assert "a joining node has not confirmed it yet; the old key stays valid until then" in rotate(agents)
     agents.nodes[0].round()
-    assert phases(agents) == [Phase.REPLACED] * 3
+    assert phases(agents) == [RotationPhase.REPLACED] * 3
     assert "resuming the interrupted join" in fourth.run()
     fourth.start()
     for _ in range(3):
         agents.nodes[0].round()
-    assert phases(agents) == [Phase.SETTLED] * 4
+    assert phases(agents) == [RotationPhase.SETTLED] * 4
     assert len({key_of(node).signing for node in agents.nodes}) == 1
     assert not agents.nodes[0].agent._distribution.silent()
 
 
 def test_a_machine_is_expected_for_a_minute_and_no_longer():
     clock = SimClock()
-    admission = Admission(None, None, None, None, clock)
+    admission = NodeAdmission(None, None, None, None, clock)
     assert not admission.is_expecting
     admission.expect("ab" * 8)
     clock.advance(59)
@@ -203,7 +203,7 @@ def test_a_machine_that_comes_too_late_is_told_to_get_another_token_and_goes_on_
     fourth = Joining(agents)
     agents.nodes[0].agent._admission._expected.clear()  # As if a minute had passed.
     assert "the old key and all unused join tokens are revoked" in rotate(agents)
-    node_id = resumed(fourth.directory.root / DRAFT).node_id
+    node_id = load_state(fourth.directory.root / DRAFT).node_id
     with pytest.raises(
         JoinError, match="the cluster key was replaced .* create a new token with objstore node token DIR"
     ):
@@ -224,15 +224,15 @@ def test_a_token_that_was_not_needed_is_not_used_up(agents):
 
 def test_who_has_bought_both_keys_is_not_waited_for_and_joins_afterwards(agents):
     first = agents.nodes[0]
-    first.agent._rotation.begin(first.agent._distribution.key_stamps())
+    first.agent._rotation.begin(first.agent._distribution.key_versions())
     fourth = Joining(agents)
     for _ in range(4):
         first.round()
-    assert phases(agents) == [Phase.SETTLED] * 3
+    assert phases(agents) == [RotationPhase.SETTLED] * 3
     fourth.run()
     fourth.start()
     first.round()
-    assert phases(agents) == [Phase.SETTLED] * 4
+    assert phases(agents) == [RotationPhase.SETTLED] * 4
 
 
 def test_a_wrong_token_has_nobody_waited_for(agents):

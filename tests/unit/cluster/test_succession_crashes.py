@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import read
-from objstore.cluster.trust.cluster_key import KeyRing
+from objstore.cluster.trust.cluster_key import ClusterKeyStore
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.recording_fs import PowerCut, RecordingFs
@@ -44,10 +44,10 @@ def check(agents, holder, follower):
     """One holder, whom both know, whose rings belong to builders, and are at the other, too."""
     holder.round()
     assert read(holder.etc).holder == read(follower.etc).holder == holder.id
-    assert Holder(holder.etc).foreign() == []
+    assert RingCoordinator(holder.etc).foreign() == []
     assert follower.ring() == holder.ring()
     assert not [node.problem for node in holder.agent._distribution.facts().nodes if node.problem]
-    assert KeyRing(holder.etc, Fs()).current == KeyRing(follower.etc, Fs()).current
+    assert ClusterKeyStore(holder.etc, Fs()).current == ClusterKeyStore(follower.etc, Fs()).current
 
 
 @every
@@ -58,7 +58,7 @@ def test_a_hand_over_that_is_cut_off_anywhere_is_ended_by_asking_again(agents, s
         second.stop()
         second.start()
         # There are never two: the first one has stepped down before it gave anything away.
-        assert not (first.agent.membership.is_holder and second.agent.membership.is_holder)
+        assert not (first.agent.membership.is_coordinator and second.agent.membership.is_coordinator)
         assert "ring coordinator" in take_over(agents, second, is_lost=False).decode()
         check(agents, second, first)
         if is_over:
@@ -78,7 +78,7 @@ def test_taking_over_from_a_lost_holder_that_is_cut_off_anywhere_is_ended_by_ask
         is_over = not is_cut(agents, second, after, is_lost=True)
         second.stop()
         second.start()
-        assert second.ring() == before or is_over or Holder(second.etc).foreign() == []
+        assert second.ring() == before or is_over or RingCoordinator(second.etc).foreign() == []
         take_over(agents, second, is_lost=True)
         first.start()
         check(agents, second, first)

@@ -5,7 +5,7 @@ import pytest
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, Factories, our_egg
 from objstore.config.inifile import read_ini
 from objstore.config.report import check, pipeline
-from objstore.config.settings import Problem, Settings, number, setting, text, unused
+from objstore.config.settings import SettingProblem, Settings, number, setting, text, unused
 
 GOOD = """\
 [DEFAULT]
@@ -45,7 +45,7 @@ class DirectorySettings(Settings):
     @classmethod
     def from_pairs(cls, pairs, *, ignore=frozenset()):
         settings, problems = super().from_pairs(pairs, ignore=ignore)
-        return settings, problems + ([] if settings.url else [Problem("url", "", "an address")])
+        return settings, problems + ([] if settings.url else [SettingProblem("url", "", "an address")])
 
 
 class Point:

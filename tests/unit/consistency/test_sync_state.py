@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import NONE, REMEMBERED_S, Ballot, Votes, withhold
+from objstore.consistency.sync_state import NONE, REMEMBERED_S, SyncState, SyncStateStore, mark_stale
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 
@@ -21,11 +21,11 @@ class Drive:
         self.mark("0", "3")
 
     def mark(self, *partitions):
-        return self.votes().write(Fs(), "d1", Ballot(frozenset(partitions), 8))
+        return self.votes().write(Fs(), "d1", SyncState(frozenset(partitions), 8))
 
     def votes(self, datadir="objects"):
         """As another process has them."""
-        return Votes(self.path.parent, self.memory, datadir, self.clock)
+        return SyncStateStore(self.path.parent, self.memory, datadir, self.clock)
 
     def has(self, votes=None):
         """Partitions with a vote."""
@@ -73,7 +73,7 @@ def damaged(drive):
 
 
 def added(drive):
-    withhold(Fs(), drive.path)
+    mark_stale(Fs(), drive.path)
 
 
 LOST = [emptied, filled_again, copied, older, long_away, damaged, added]
@@ -116,11 +116,11 @@ def test_a_file_that_was_not_put_in_place_changes_nothing(drive):
             raise OSError("cut off")
 
     with pytest.raises(OSError):
-        drive.votes().write(Full(), "d1", Ballot(frozenset("5"), 8))
+        drive.votes().write(Full(), "d1", SyncState(frozenset("5"), 8))
     assert drive.has() == [0, 3]
     assert os.listdir(drive.path / "votes") == ["objects"]
 
 
 @pytest.mark.parametrize("count, partitions", [(8, {"0", "3"}), (16, {"0", "1", "6", "7"}), (4, set()), (32, set())])
 def test_a_partition_becomes_two_when_their_number_is_doubled(count, partitions):
-    assert Ballot(frozenset({"0", "3"}), 8).under(count) == partitions
+    assert SyncState(frozenset({"0", "3"}), 8).under(count) == partitions

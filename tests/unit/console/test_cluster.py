@@ -6,7 +6,7 @@ import pytest
 
 from objstore.config.inifile import read_ini
 from objstore.console.app import app_factory
-from objstore.console.callers import Caller, Callers
+from objstore.console.callers import ConsoleAuthenticator, ConsoleUser
 from tests.support.wsgi import call
 
 SWIFT_CONF = "[swift-hash]\nswift_hash_path_suffix = any\n"
@@ -45,7 +45,7 @@ def who(folder, headers):
     seen = []
 
     def app(environ, start_response):
-        seen.append(Callers(read_ini(folder / "proxy-server.conf")).who(environ))
+        seen.append(ConsoleAuthenticator(read_ini(folder / "proxy-server.conf")).who(environ))
         start_response("200 OK", [])
         return []
 
@@ -54,15 +54,15 @@ def who(folder, headers):
 
 
 def test_the_proxys_filters_say_who_asks(folder):
-    assert who(folder, {"X-Auth-Token": token(folder, "ops:boss")}) == Caller(
+    assert who(folder, {"X-Auth-Token": token(folder, "ops:boss")}) == ConsoleUser(
         200, is_administrator=True, name="ops:boss"
     )
-    assert who(folder, {"X-Auth-Token": token(folder, "admin:admin")}) == Caller(200, name="admin:admin")
+    assert who(folder, {"X-Auth-Token": token(folder, "admin:admin")}) == ConsoleUser(200, name="admin:admin")
 
 
 @pytest.mark.parametrize("headers", [{}, {"X-Auth-Token": "AUTH_forged"}, {"X-Auth-Token": "x"}, {"Remote-User": "a"}])
 def test_without_a_good_token_nobody_is_known(folder, headers):
-    assert who(folder, headers) == Caller(401)
+    assert who(folder, headers) == ConsoleUser(401)
 
 
 def test_the_cluster_is_for_who_administers_all_accounts(folder):

@@ -7,7 +7,7 @@ import pytest
 
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory
-from objstore.http.wsgi.environ import Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome
 from tests.support.cluster import objstore
 
 
@@ -16,7 +16,7 @@ def history(directory):
     """Two requests of half a second, one of which failed."""
     counts = RequestCounts("proxy")
     for status in (200, 503):
-        counts.observe("GET", "s3", Outcome(status, 0, 4096, 0.4, 0.1, True))
+        counts.observe("GET", "s3", ExchangeOutcome(status, 0, 4096, 0.4, 0.1, True))
     RequestHistory(directory.request_history, counts, lambda: time.time() - 120).add(counts.totals())
 
 

@@ -5,20 +5,20 @@ import pytest
 from objstore.config.cluster import Cluster
 from objstore.container.account_update import AccountUpdates
 from objstore.container.app import make_app
-from objstore.container.reporter import Reports
+from objstore.container.reporter import CountReporter
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.limits import Limits
 from objstore.core.names import BackendPath
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.runtime import green
-from objstore.wire.update_targets import Target
+from objstore.wire.update_targets import UpdateTarget
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, make_container
 from tests.support.wsgi import call
 
 PATH = "/sdb1/7/AUTH_a/c"
-NODES = [Target("h", port, "sda", "44") for port in (1, 2, 3)]
+NODES = [UpdateTarget("h", port, "sda", "44") for port in (1, 2, 3)]
 
 
 class Accounts:
@@ -90,7 +90,7 @@ def test_container_on_a_handoff_is_not_reported(tmp_path):
 def test_an_unchanged_container_is_not_reported(tmp_path):
     accounts = Accounts()
     updates = AccountUpdates(accounts, timeout_s=1, unresponsive=UnresponsiveServers(), logger=LOGGER)
-    reports = Reports(updates, lambda account: NODES, interval_s=1, logger=LOGGER)
+    reports = CountReporter(updates, lambda account: NODES, interval_s=1, logger=LOGGER)
     broker, path = make_container(tmp_path), BackendPath("sda1", "7", "AUTH_v", "c")
     assert reports.report(path, broker)
     assert len(accounts.told) == 3

@@ -1,6 +1,6 @@
 import pytest
 
-from objstore.core.text_files import NotThisText, decoded, without_mark
+from objstore.core.text_files import TextEncodingError, decoded, without_bom
 
 PLAIN = "[a]\nname = Zoë\n"
 SAME = {
@@ -28,7 +28,7 @@ OTHERS = {
 
 @pytest.mark.parametrize("data, line, reason", OTHERS.values(), ids=OTHERS)
 def test_another_encoding_is_named(data, line, reason):
-    with pytest.raises(NotThisText) as raised:
+    with pytest.raises(TextEncodingError) as raised:
         decoded(data)
     assert (raised.value.line, str(raised.value)) == (line, reason)
 
@@ -39,4 +39,4 @@ def test_latin_1_has_every_byte_and_yet_no_mark():
 
 @pytest.mark.parametrize("data", [b"", b"a", b"\xef\xbb\xbf"], ids=["empty", "a byte", "a mark alone"])
 def test_short_texts_are_texts(data):
-    assert without_mark(data) == data.removeprefix(b"\xef\xbb\xbf")
+    assert without_bom(data) == data.removeprefix(b"\xef\xbb\xbf")

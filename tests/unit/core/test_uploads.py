@@ -4,7 +4,7 @@ import pytest
 
 from objstore.core import uploads
 from objstore.core.timestamp import Timestamp
-from objstore.core.uploads import State, parse_upload, part_name, upload_name
+from objstore.core.uploads import UploadState, parse_upload, part_name, upload_name
 
 ID = uploads.new_id(Timestamp.from_seconds(1_800_000_000), b"\x01" * 8)
 
@@ -19,7 +19,7 @@ def test_other_ids_are_none_of_ours(text):
 
 
 @pytest.mark.parametrize("key", ["a", "a/b", "ä b", "open"])
-@pytest.mark.parametrize("state", State)
+@pytest.mark.parametrize("state", UploadState)
 def test_an_upload_is_known_by_its_name(state, key):
     assert parse_upload(upload_name(state, key, ID)) == (state, key, ID)
 
@@ -30,7 +30,7 @@ def test_other_names_are_no_uploads(name):
 
 
 def test_what_belongs_to_an_upload_says_which():
-    names = [part_name(ID, 7), uploads.manifest_name(ID, 7), upload_name(State.OPEN, "k", ID)]
+    names = [part_name(ID, 7), uploads.manifest_name(ID, 7), upload_name(UploadState.OPEN, "k", ID)]
     assert [uploads.upload_of_part(name) for name in names] == [ID, ID, None]
 
 
@@ -42,15 +42,13 @@ def test_parts_are_listed_by_number_and_manifests_behind_them():
 def test_uploads_are_listed_by_key_then_by_age():
     older, newer = (uploads.new_id(Timestamp.from_seconds(at), b"\xff" * 8) for at in (1_700_000_000, 1_700_000_001))
     order = [(key, upload) for key in ("a", "a-b", "a/b", "b") for upload in (older, newer)]
-    assert sorted(upload_name(State.OPEN, *each) for each in order) == [
-        upload_name(State.OPEN, *each) for each in order
+    assert sorted(upload_name(UploadState.OPEN, *each) for each in order) == [
+        upload_name(UploadState.OPEN, *each) for each in order
     ]
-    assert upload_name(State.OPEN, "a", newer) < upload_name(State.OPEN, "a", uploads.AFTER_IDS)
+    assert upload_name(UploadState.OPEN, "a", newer) < upload_name(UploadState.OPEN, "a", uploads.AFTER_IDS)
 
 
 def test_what_lies_behind_a_bucket_is_known_by_its_path():
     hidden = uploads.hidden_container("photos")
     assert uploads.bucket_of(hidden) == "photos" and uploads.bucket_of("photos") is None
-    assert uploads.is_behind_a_bucket(f"/v1/AUTH_a/{hidden}/x") and not uploads.is_behind_a_bucket(
-        "/v1/AUTH_a/photos/x"
-    )
+    assert uploads.is_upload_path(f"/v1/AUTH_a/{hidden}/x") and not uploads.is_upload_path("/v1/AUTH_a/photos/x")

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from objstore.daemon.node_share import Shares, belongs, can_connect, members_of, myself, those_before
+from objstore.daemon.node_share import NodeShares, belongs, can_connect, members_of, own_member, predecessors
 from objstore.ring.model import Ring
 from tests.support.clock import SimClock
 from tests.support.rings import make_device, make_ring
@@ -14,7 +14,7 @@ KEYS = [str(number) for number in range(1000)]
 
 
 def rank(key, me, members):
-    return len(those_before(key, me, members))
+    return len(predecessors(key, me, members))
 
 
 def test_every_piece_has_exactly_one_first():
@@ -62,7 +62,7 @@ def test_without_numbers_every_entry_is_ours():
     ids=["address and port", "other port", "elsewhere", "many at one address", "which of many", "IPv6"],
 )
 def test_a_node_finds_itself_by_address_and_port(addresses, port, me):
-    assert myself([*NODES, "127.0.0.1:7000", "127.0.0.1:7001", "[fd00::1]:6200"], addresses, port) == me
+    assert own_member([*NODES, "127.0.0.1:7000", "127.0.0.1:7001", "[fd00::1]:6200"], addresses, port) == me
 
 
 class TestShares:
@@ -77,7 +77,7 @@ class TestShares:
         self.members = members_of(ring)
         self.me = self.members[0]
         clock = clock or SimClock()
-        return Shares(lambda: ring, ("127.0.0.1", int(self.me.rpartition(":")[2])), clock.monotonic, can_reach)
+        return NodeShares(lambda: ring, ("127.0.0.1", int(self.me.rpartition(":")[2])), clock.monotonic, can_reach)
 
     def test_while_all_are_there_the_order_counts(self):
         shares = self.make(members_of(make_ring(devices=4)))
@@ -91,7 +91,7 @@ class TestShares:
         there = members_of(make_ring(devices=4))[2]
         shares = self.make([there])
         for key in KEYS:
-            before = those_before(key, self.me, self.members)
+            before = predecessors(key, self.me, self.members)
             assert shares.rank(key) == (len(before) if there in before else 0)
 
     def test_nobody_is_asked_again_for_a_while(self):
@@ -110,7 +110,7 @@ class TestShares:
         model = make_ring(devices=3)
         ring = Ring(model.header, model.rows, devices)
         port = devices[0].replication_port
-        each = [Shares(lambda: ring, (ip, port), SimClock().monotonic, lambda *_: True) for ip in ips]
+        each = [NodeShares(lambda: ring, (ip, port), SimClock().monotonic, lambda *_: True) for ip in ips]
         for key in KEYS:
             assert sorted(shares.rank(key) for shares in each) == [0, 1, 2]
 

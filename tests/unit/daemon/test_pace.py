@@ -1,10 +1,10 @@
 import pytest
 
-from objstore.daemon.pace import BURST_S, Pace
+from objstore.daemon.pace import BURST_S, Pacer
 
 
 def test_without_a_limit_nothing_waits():
-    pace = Pace(0)
+    pace = Pacer(0)
     pace.charge(10.0, 1000)
     assert pace.is_unlimited
     assert (pace.wait_s(10.0), pace.allowance(10.0)) == (0.0, None)
@@ -12,7 +12,7 @@ def test_without_a_limit_nothing_waits():
 
 @pytest.mark.parametrize("per_second", [0.5, 3, 100, 12345])
 def test_over_a_minute_no_more_go_than_the_rate_allows(per_second):
-    pace, now, gone = Pace(per_second), 1000.0, 0
+    pace, now, gone = Pacer(per_second), 1000.0, 0
     while now < 1060:
         now += pace.wait_s(now)
         pace.charge(now)
@@ -21,7 +21,7 @@ def test_over_a_minute_no_more_go_than_the_rate_allows(per_second):
 
 
 def test_what_was_not_used_is_made_good_for_a_moment_only():
-    pace, now, at_once = Pace(10), 5000.0, 0
+    pace, now, at_once = Pacer(10), 5000.0, 0
     pace.charge(now - 1000)
     while pace.wait_s(now) == 0:
         pace.charge(now)
@@ -30,13 +30,13 @@ def test_what_was_not_used_is_made_good_for_a_moment_only():
 
 
 def test_amounts_count_like_as_many_single_ones():
-    pace = Pace(100)
+    pace = Pacer(100)
     pace.charge(1.0, 200)
     assert pace.wait_s(1.0) == pytest.approx(2.0 - BURST_S)
 
 
 def test_an_allowance_keeps_the_rate_too():
-    pace, now, gone = Pace(20), 0.0, 0
+    pace, now, gone = Pacer(20), 0.0, 0
     while now < 30:
         count = pace.allowance(now)
         pace.charge(now, count)

@@ -8,7 +8,7 @@ from objstore.daemon import recon
 from objstore.daemon import runner as runner_module
 from objstore.daemon.backlog import Backlog
 from objstore.daemon.interleave import interleaved
-from objstore.daemon.pass_ import EVERYTHING, Job, Scope
+from objstore.daemon.pass_ import EVERYTHING, PassJob, PassScope
 from objstore.daemon.runner import BACK_OFF_MAX_S, BACKLOG, PAUSE_MIN_S, pause_s
 from objstore.daemon.settings import Rate
 from objstore.runtime import green
@@ -22,7 +22,7 @@ PATIENCE_S = 30.0
 
 
 def jobs(*keys, device="sdb1"):
-    return [Job(key, device) for key in keys]
+    return [PassJob(key, device) for key in keys]
 
 
 def until(condition):
@@ -119,8 +119,8 @@ def test_failures_that_a_job_counts_make_the_pass_incomplete():
 
 def test_the_scope_reaches_the_pass():
     listed = ListedPass()
-    make_runner(listed).run_once(Scope(devices=frozenset({"sdb1"})))
-    assert listed.scopes == [Scope(devices=frozenset({"sdb1"}))]
+    make_runner(listed).run_once(PassScope(devices=frozenset({"sdb1"})))
+    assert listed.scopes == [PassScope(devices=frozenset({"sdb1"}))]
 
 
 def test_recon_gets_what_the_pass_says_and_our_own_entry(tmp_path):
@@ -154,7 +154,7 @@ def test_a_later_pass_is_said_to_run_once_it_takes_a_while(tmp_path, monkeypatch
 
 def test_a_pass_over_a_part_says_nothing_to_recon(tmp_path):
     listed = ListedPass(jobs("a"), entries={"object_tester_sweep": 1.5})
-    make_runner(listed, tmp_path).run_once(Scope(policies=frozenset({1})))
+    make_runner(listed, tmp_path).run_once(PassScope(policies=frozenset({1})))
     assert recon.read(tmp_path / "object.recon") == {}
 
 
@@ -167,7 +167,7 @@ def test_a_recon_directory_that_cannot_be_written_stops_nothing(tmp_path, caplog
 
 def test_what_recon_did_not_take_is_told_while_the_next_pass_is_waited_for(tmp_path, monkeypatch, caplog):
     """Somebody held the lock too long, say: with a long interval nobody would hear of the pass for hours."""
-    monkeypatch.setattr(runner_module, "TELL_AGAIN_S", 0.01)
+    monkeypatch.setattr(runner_module, "REPORT_RETRY_S", 0.01)
     (tmp_path / "recon").write_text("in the way of the directory")
     listed = ListedPass(jobs("a"), entries={"object_tester_sweep": 1.5})
     runner = make_runner(listed, tmp_path / "recon", interval_s=3600.0)

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.daemon import recon
-from objstore.daemon.pass_ import EVERYTHING, Scope
+from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.daemon.worker_share import WorkerShare, combined, merged_report
 from tests.support.passes import ListedPass, make_runner
 
@@ -22,10 +22,10 @@ def test_every_disk_is_done_by_exactly_one(count):
 
 
 def test_of_disks_that_were_asked_for_only_those_are_shared():
-    scopes = [share(index, 2).of(Scope(frozenset({"sda", "sdb", "sdx"}))) for index in range(2)]
+    scopes = [share(index, 2).of(PassScope(frozenset({"sda", "sdb", "sdx"}))) for index in range(2)]
     assert [scope.devices for scope in scopes] == [{"sda"}, {"sdb"}]
     assert not any(scope.is_everything for scope in scopes)
-    assert not share(0, 2).of(Scope(partitions=frozenset({1}))).is_everything
+    assert not share(0, 2).of(PassScope(partitions=frozenset({1}))).is_everything
 
 
 def test_a_daemon_is_as_late_as_its_latest_process():
@@ -111,6 +111,6 @@ def test_disks_that_cannot_be_listed_are_nobodys(tmp_path, caplog):
 
     listed = ListedPass()
     make_runner(listed, tmp_path, share=WorkerShare(0, 2, names)).run_once()
-    assert listed.scopes == [Scope(frozenset())]
+    assert listed.scopes == [PassScope(frozenset())]
     assert "cannot list the drives" in caplog.text
     assert entries(tmp_path, "object") == {}

@@ -13,7 +13,7 @@ from objstore.middleware.monitoring.list_endpoints import ListEndpoints, ListEnd
 from objstore.middleware.monitoring.xprofile import Xprofile, XprofileSettings
 from objstore.middleware.pipeline import problems
 from objstore.ring.formats.ring_file import RingFileError
-from objstore.runtime.telemetry.profiler import Sampling
+from objstore.runtime.telemetry.profiler import SamplingProfiler
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, make_environ, send
 from tests.support.rings import make_ring
@@ -183,7 +183,7 @@ def test_the_page_without_a_question_measures_nothing():
 
 
 def test_one_measurement_at_a_time():
-    with Sampling():
+    with SamplingProfiler():
         assert profile("seconds=1", wait=pytest.fail).status == 409
     assert profile("seconds=1", wait=lambda seconds: None).status == 200
 

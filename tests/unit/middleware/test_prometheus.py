@@ -16,8 +16,8 @@ from objstore.middleware.monitoring import metrics as module
 from objstore.middleware.monitoring.metrics import (
     DEFINITIONS,
     Metrics,
-    Operators,
-    Report,
+    OperatorCheck,
+    ScrapeRenderer,
     filter_factory,
     metrics_token,
 )
@@ -43,7 +43,7 @@ def auth(environ):
 @pytest.fixture
 def proxy(tmp_path):
     app = RecordingApp(auth)
-    return Metrics(app, Report(RequestCounts("proxy"), NodeMetrics(tmp_path)), Operators(app, TOKEN))
+    return Metrics(app, ScrapeRenderer(RequestCounts("proxy"), NodeMetrics(tmp_path)), OperatorCheck(app, TOKEN))
 
 
 @pytest.mark.parametrize(
@@ -85,12 +85,12 @@ def test_only_get_is_answered(proxy):
 )
 def test_everything_else_passes_and_so_does_a_signed_request_for_a_bucket_of_that_name(tmp_path, path, options):
     inner = RecordingApp()
-    pipeline = Metrics(inner, Report(None, NodeMetrics(tmp_path)), Operators(inner, TOKEN))
+    pipeline = Metrics(inner, ScrapeRenderer(None, NodeMetrics(tmp_path)), OperatorCheck(inner, TOKEN))
     assert send(pipeline, path=path, **options).body == b"inside"
 
 
 def test_a_storage_server_answers_who_can_connect(tmp_path):
-    pipeline = Metrics(RecordingApp(), Report(RequestCounts("object"), NodeMetrics(tmp_path)))
+    pipeline = Metrics(RecordingApp(), ScrapeRenderer(RequestCounts("object"), NodeMetrics(tmp_path)))
     reply = send(pipeline, path="/metrics")
     assert (reply.status, reply.headers["content-type"]) == (200, "text/plain; version=0.0.4; charset=utf-8")
 
@@ -113,8 +113,8 @@ def test_a_drive_that_stalls_keeps_nobody_waiting(monkeypatch):
             gate.wait(PATIENCE_S)
             return []
 
-    monkeypatch.setattr(module, "LOOK_WITHIN_S", 0.05)
-    report = Report(RequestCounts("object"), Stalling())
+    monkeypatch.setattr(module, "NODE_TIMEOUT_S", 0.05)
+    report = ScrapeRenderer(RequestCounts("object"), Stalling())
     assert b"objstore_workers" in report.text() and b"objstore_workers" in report.text()
     gate.set()
 

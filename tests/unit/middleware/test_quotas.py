@@ -5,7 +5,7 @@ import pytest
 from objstore.core.errors import BodyTooLarge
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.policy import Policies, Policy
-from objstore.core.quota import Room, Usage
+from objstore.core.quota import QuotaAllowance, QuotaUsage
 from objstore.http.wsgi.environ import ACL, AUTHORIZE, INFO, RESELLER
 from objstore.http.wsgi.response import Response
 from objstore.middleware.limits.account_quotas import AccountQuotas
@@ -268,5 +268,5 @@ def test_a_refusal_names_the_exceeded_quota_and_its_use(send_to, infos, said):
 
 def test_what_is_not_counted_yet_makes_no_more_room_than_there_is():
     """Totals of accounts lag behind the object that is replaced."""
-    room = Room(((10, 0),)).after(Usage(5, 1))
-    assert room.takes(Usage(10, 1)) and not room.takes(Usage(11, 1))
+    room = QuotaAllowance(((10, 0),)).after(QuotaUsage(5, 1))
+    assert room.takes(QuotaUsage(10, 1)) and not room.takes(QuotaUsage(11, 1))

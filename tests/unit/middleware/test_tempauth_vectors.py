@@ -21,7 +21,7 @@ from objstore.http.wsgi.response import Response, page
 from objstore.middleware.auth.tempauth.filter import Tempauth
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
-from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.copy import CopyFilter
 from tests.support.pipeline import send
 
 VECTORS = Path(__file__).parents[2] / "vectors" / "http"
@@ -130,7 +130,7 @@ def pipeline(model):
     }
     settings, problems = TempauthSettings.from_pairs(options)
     assert not problems
-    auth = Tempauth(Copy(model, Limits()), settings, default_key=lambda: bytes(32), now=lambda: 1.8e9)
+    auth = Tempauth(CopyFilter(model, Limits()), settings, default_key=lambda: bytes(32), now=lambda: 1.8e9)
     return Gatekeeper(auth, GatekeeperSettings())
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.wire.consistency.promise import PROMISE, PROMISED, question, withdrawal
-from objstore.wire.consistency.times import NOTHING, Times
+from objstore.wire.consistency.promise import PROMISE, PROMISED, promise_headers, release_headers
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"
@@ -20,7 +20,7 @@ def node(tmp_path):
 
 
 def promise(node, second, seen=NOTHING):
-    return node.call(PROMISE, PATH, dict(question(at(second), seen)))
+    return node.call(PROMISE, PATH, dict(promise_headers(at(second), seen)))
 
 
 def write(node, method, second, **headers):
@@ -30,7 +30,7 @@ def write(node, method, second, **headers):
     return node.call(method, PATH, headers)
 
 
-SEEN = Times(at(1), at(1), True)
+SEEN = ReplicaTimes(at(1), at(1), True)
 
 
 @pytest.mark.parametrize(("method", "status"), [("PUT", 201), ("POST", 202), ("DELETE", 204)])
@@ -54,5 +54,5 @@ def test_who_has_not_seen_what_is_there_is_refused(node):
 def test_a_promise_is_withdrawn(node):
     promise(node, 5)
     assert write(node, "PUT", 3).status == 409
-    assert node.call(PROMISE, PATH, dict(withdrawal(at(5)))).status == 204
+    assert node.call(PROMISE, PATH, dict(release_headers(at(5)))).status == 204
     assert write(node, "PUT", 3).status == 201

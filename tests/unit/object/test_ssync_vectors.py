@@ -20,9 +20,9 @@ import pytest
 
 from objstore.core import pickles
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import Scope
-from objstore.object.passes.replicate.transfer import Small
-from objstore.replication.objects.rsync import Pushed, RsyncPush
+from objstore.daemon.pass_ import PassScope
+from objstore.object.passes.replicate.transfer import SmallTransferLimits
+from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from tests.support.clock import SimClock
@@ -208,7 +208,7 @@ def test_our_replicator_speaks_as_recorded(operation, tmp_path):
     device, prepare, partition = DAEMON[operation]
     with lone_server(tmp_path) as server:
         prepare(server)
-        scope = Scope(devices=frozenset({device}), partitions=frozenset({partition}))
+        scope = PassScope(devices=frozenset({device}), partitions=frozenset({partition}))
         counts = run_pass(server.replicator(), scope)
         assert not counts.get("failures"), counts
         spoken = [(method, path, normal(passed)) for method, path, passed in exchanged(server)]
@@ -229,7 +229,7 @@ def test_our_replicator_speaks_as_recorded(operation, tmp_path):
 def test_a_receiver_that_is_newer_is_left_alone(tmp_path):
     with lone_server(tmp_path) as server:
         receiver_newer(server)
-        scope = Scope(devices=frozenset({"sdb1"}), partitions=frozenset({36}))
+        scope = PassScope(devices=frozenset({"sdb1"}), partitions=frozenset({36}))
         counts = run_pass(server.replicator(), scope)
         assert not counts.get("failures") and not counts.get("objects")
         answered = [exchange.passed[-2:] for exchange in server.exchanges if exchange.method == "SSYNC"]
@@ -251,7 +251,7 @@ class CopyingPush(RsyncPush):
         for suffix in suffixes:
             # What it does to attributes is rsync's own business; here they must come along.
             subprocess.run(["cp", "-a", "--", f"{partition_path}/{suffix}", str(place)], check=True)
-        return Pushed(len(suffixes))
+        return RsyncResult(len(suffixes))
 
 
 def replicate_lines(operation):
@@ -283,9 +283,9 @@ def test_what_our_replicator_says_around_rsync_is_as_recorded(operation, tmp_pat
         if operation == "handoff":
             for target in ("sdb1", "sdb2", "sdb4"):
                 (tmp_path / "devices" / target / "objects" / "220").mkdir(parents=True)
-        scope = Scope(devices=frozenset({device}), partitions=frozenset({220}))
+        scope = PassScope(devices=frozenset({device}), partitions=frozenset({220}))
         replicator = server.replicator(rsync=push)
-        replicator.deliverer.small = Small(-1)  # As Swift, which takes rsync whatever the size.
+        replicator.deliverer.small = SmallTransferLimits(-1)  # As Swift, which takes rsync whatever the size.
         counts = run_pass(replicator, scope)
         assert not counts.get("failures"), counts
         spoken = [each for each in exchanged(server) if each[0] == "REPLICATE"]

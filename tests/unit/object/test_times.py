@@ -4,10 +4,10 @@ import logging
 
 import pytest
 
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.sync_state import mark_stale
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
-from objstore.wire.consistency.times import PROTOCOL, VOTE, parse_answer, question_line
+from objstore.wire.consistency.times import PROTOCOL, STALE, parse_response, request_line
 from tests.support.object_server import ObjectNode
 
 KEPT, CHANGED, GONE = "/sdb1/5/a/c/kept", "/sdb1/5/a/c/changed", "/sdb1/5/a/c/gone"
@@ -52,19 +52,19 @@ def lines_of(node):
 def test_a_line_says_what_a_request_does(node, path, policy, status):
     by_http = node.call("TIMES", path, {POLICY: policy})
     assert by_http.status == status
-    answer = lines_of(node).respond(f"{question_line(path, [(POLICY, policy)])}\n".encode())
+    answer = lines_of(node).respond(f"{request_line(path, [(POLICY, policy)])}\n".encode())
     expected = {name: value for name, value in by_http.headers.items() if name.startswith("x-backend-")}
-    assert parse_answer(answer.decode().removesuffix("\n")) == (status, expected)
+    assert parse_response(answer.decode().removesuffix("\n")) == (status, expected)
 
 
 @pytest.mark.parametrize("path, status", [(KEPT, 200), (GONE, 404), ("/sdb1/5/a/c/other", 404)])
 def test_a_copy_without_a_vote_says_so_by_both_ways(node, path, status):
-    withhold(Fs(), node.root / "sdb1")
+    mark_stale(Fs(), node.root / "sdb1")
     by_http = node.call("TIMES", path)
     answer = lines_of(node).respond(f"0 {path}\n".encode()).decode().strip()
-    told, headers = parse_answer(answer)
+    told, headers = parse_response(answer)
     assert told == by_http.status == node.call("HEAD", path).status == status
-    assert headers[VOTE] == by_http.headers[VOTE] == node.call("HEAD", path).headers[VOTE] == "no"
+    assert headers[STALE] == by_http.headers[STALE] == node.call("HEAD", path).headers[STALE] == "no"
     assert answer.startswith({200: "203", 404: "410"}[status])
 
 
@@ -80,4 +80,4 @@ def test_a_question_that_fails_unexpectedly_is_logged_and_the_next_is_answered(n
 @pytest.mark.parametrize("line", ["", "what", "200", "200 - 1 2 3", "2000 -", "20x -"])
 def test_what_is_no_answer(line):
     with pytest.raises(ValueError):
-        parse_answer(line)
+        parse_response(line)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.object.upload import LARGE, Blocks, Intake
+from objstore.object.upload import LARGE, BufferPool, UploadReceiver
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.memory import MemoryEngine
 from tests.support.clock import SimClock
@@ -27,12 +27,12 @@ def sizes(pair):
     ids=["unknown", "short", "long"],
 )
 def test_long_uploads_have_large_blocks(length, size):
-    with Blocks().pair(PAGE, length) as pair:
+    with BufferPool().pair(PAGE, length) as pair:
         assert sizes(pair) == {size}
 
 
 def test_as_many_uploads_as_said_have_large_blocks():
-    blocks = Blocks(large_at_once=1)
+    blocks = BufferPool(large_at_once=1)
     with blocks.pair(PAGE, 1 << 20) as first, blocks.pair(PAGE, 1 << 20) as second:
         assert (sizes(first), sizes(second)) == ({LARGE * PAGE}, {PAGE})
     with pytest.raises(OSError), blocks.pair(PAGE, 1 << 20):
@@ -42,7 +42,7 @@ def test_as_many_uploads_as_said_have_large_blocks():
 
 
 def test_buffers_are_used_again_but_not_those_of_an_upload_that_failed():
-    blocks = Blocks()
+    blocks = BufferPool()
     with blocks.pair(PAGE, None) as first:
         pass
     with pytest.raises(OSError), blocks.pair(PAGE, None) as second:
@@ -52,7 +52,7 @@ def test_buffers_are_used_again_but_not_those_of_an_upload_that_failed():
 
 
 def test_as_much_as_said_is_kept():
-    blocks = Blocks(kept_bytes=PAGE)
+    blocks = BufferPool(kept_bytes=PAGE)
     with blocks.pair(PAGE, None) as first:
         pass
     with blocks.pair(PAGE, None) as second:
@@ -61,7 +61,7 @@ def test_as_much_as_said_is_kept():
 
 @pytest.mark.skipif(not Path("/sys/kernel/mm/transparent_hugepage").exists(), reason="the kernel has no huge pages")
 def test_the_kernel_is_asked_for_huge_pages():
-    with Blocks().pair(HUGE_PAGE, None) as pair:
+    with BufferPool().pair(HUGE_PAGE, None) as pair:
         assert all("hg" in flags_of_memory_at(ctypes.addressof(ctypes.c_char.from_buffer(block))) for block in pair)
 
 
@@ -91,7 +91,7 @@ def test_a_long_upload_ends_in_a_native_thread():
     engine = _Noting(["sda"], clock)
     engine.threads = []
     for second in (1, 2):
-        with Intake(
+        with UploadReceiver(
             engine, DeviceThreads(1), clock, make_address(), PAGE, block_bytes=PAGE, timeout_s=9, counts_md5=True
         ) as intake:
             intake.copy(io.BytesIO(bytes(PAGE)))

@@ -5,10 +5,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from objstore.peers.batch_client import RETRY_BATCH_S, BatchClient, Question
+from objstore.peers.batch_client import RETRY_BATCH_S, BatchClient, ObjectQuery
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Timeouts
-from objstore.wire.batch import REQUESTS_AT_MOST, Answered, answer
+from objstore.wire.batch import REQUESTS_AT_MOST, BatchItemResponse, encode_response
 from tests.support.clock import SimClock
 from tests.support.raw_peers import raw_peer
 
@@ -18,7 +18,12 @@ def said(status, body=b""):
 
 
 def three(first=200):
-    return said(200, answer([Answered(first, {"x-a": "1"}), Answered(404, {}), Answered(204, {})]))
+    return said(
+        200,
+        encode_response(
+            [BatchItemResponse(first, {"x-a": "1"}), BatchItemResponse(404, {}), BatchItemResponse(204, {})]
+        ),
+    )
 
 
 @pytest.fixture
@@ -41,7 +46,7 @@ def client(clock):
 
 def questions(*nodes, count=3, method="HEAD"):
     return [
-        Question(node, method, f"/7/a/c/o{number}", [("X-Number", str(number))])
+        ObjectQuery(node, method, f"/7/a/c/o{number}", [("X-Number", str(number))])
         for number in range(count)
         for node in nodes
     ]

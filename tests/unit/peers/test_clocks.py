@@ -7,7 +7,7 @@ import pytest
 from objstore.peers.clocks import seconds_ahead
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
-from objstore.ring.model import Device, Node
+from objstore.ring.model import Device, ReplicaLocation
 
 NOW = 1_800_000_000.0
 
@@ -17,7 +17,7 @@ class Nodes:
 
     def __init__(self, *dates):
         self.nodes = [
-            Node(Device(number, 1, 1, "127.0.0.1", 6200 + number, "127.0.0.1", 6200 + number, "d1", 1.0))
+            ReplicaLocation(Device(number, 1, 1, "127.0.0.1", 6200 + number, "127.0.0.1", 6200 + number, "d1", 1.0))
             for number in range(len(dates))
         ]
         self.dates = dates

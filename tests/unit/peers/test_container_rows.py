@@ -7,10 +7,10 @@ import threading
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.peers.container_rows import NO_ANSWER, Answer, ContainerRows
+from objstore.peers.container_rows import NO_RESPONSE, ContainerRows, RowResponse
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.net.listen import listen
 from objstore.wire.container_update import Redirect
@@ -56,7 +56,7 @@ class Container:
 
 
 def node_at(port):
-    return Node(make_device(4, device="sd ü", replication_port=port), index=0)
+    return ReplicaLocation(make_device(4, device="sd ü", replication_port=port), index=0)
 
 
 @pytest.fixture
@@ -73,7 +73,7 @@ def rows():
 
 
 def test_a_row_says_that_it_would_follow_a_redirect(container, rows):
-    assert rows.send(container.node, 7, "PUT", "a/c ü/o?x", HEADERS) == Answer(201)
+    assert rows.send(container.node, 7, "PUT", "a/c ü/o?x", HEADERS) == RowResponse(201)
     ((method, path, headers, body),) = container.heard
     assert (method, path, body) == ("PUT", "/sd%20%C3%BC/7/a/c%20%C3%BC/o%3Fx", b"")
     assert headers["x-size"] == "3"
@@ -112,13 +112,13 @@ def test_headers_of_the_transport_are_not_those_of_the_row(container, rows):
 def test_a_redirect_is_followed_only_where_it_makes_sense(container, rows, location, more, expected):
     container.answers["PUT"] = 301, {"X-Backend-Redirect-Timestamp": "10", "Location": location, **more}
     found = rows.send(container.node, 7, "PUT", "a/c/o", HEADERS)
-    assert found == Answer(301, expected and Redirect(expected, Timestamp.from_seconds(10)))
+    assert found == RowResponse(301, expected and Redirect(expected, Timestamp.from_seconds(10)))
 
 
 def test_many_rows_are_one_request(container, rows):
     container.answers["UPDATE"] = 202, {}
     items = [{"name": "o1"}, {"name": "o ü"}]
-    assert rows.send_many(container.node, 7, "a/c", HEADERS, json.dumps(items).encode()) == Answer(202)
+    assert rows.send_many(container.node, 7, "a/c", HEADERS, json.dumps(items).encode()) == RowResponse(202)
     ((method, path, headers, body),) = container.heard
     assert (method, path, json.loads(body)) == ("UPDATE", "/sd%20%C3%BC/7/a/c", items)
     assert headers["x-size"] == HEADERS["x-size"]
@@ -127,7 +127,7 @@ def test_many_rows_are_one_request(container, rows):
 @pytest.mark.parametrize("status", [404, 500, 503, 507])
 def test_many_rows_may_be_refused(container, rows, status):
     container.answers["UPDATE"] = status, {}
-    assert rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]") == Answer(status)
+    assert rows.send_many(container.node, 7, "a/c", HEADERS, b"[{}]") == RowResponse(status)
     assert rows.may_take_many(container.node)
 
 
@@ -153,7 +153,7 @@ def test_who_took_many_rows_once_knows_how_whatever_it_says_of_others(container,
 def test_a_refused_connection_is_no_answer_and_asked_again(rows):
     with listen(("127.0.0.1", 0)) as sock:
         port = sock.getsockname()[1]
-    assert rows.send(node_at(port), 7, "PUT", "a/c/o", HEADERS) == NO_ANSWER
+    assert rows.send(node_at(port), 7, "PUT", "a/c/o", HEADERS) == NO_RESPONSE
 
 
 def test_a_silent_node_costs_its_patience_once(container):
@@ -168,10 +168,10 @@ def test_a_silent_node_costs_its_patience_once(container):
             NodeClient("x", Timeouts(5.0, 0.05), unresponsive=UnresponsiveServers(never)), SimClock().monotonic
         )
         node = node_at(frozen.getsockname()[1])
-        assert rows.send(node, 7, "PUT", "a/c/o", HEADERS) == NO_ANSWER
+        assert rows.send(node, 7, "PUT", "a/c/o", HEADERS) == NO_RESPONSE
         frozen.setblocking(False)
         frozen.accept()[0].close()
-        assert rows.send(node, 7, "PUT", "a/c/o", HEADERS) == NO_ANSWER
+        assert rows.send(node, 7, "PUT", "a/c/o", HEADERS) == NO_RESPONSE
         with pytest.raises(BlockingIOError):
             frozen.accept()
         asked.set(None)

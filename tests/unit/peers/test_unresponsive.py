@@ -114,7 +114,7 @@ def test_options_waits_for_an_answer_over_the_wire(listener):
 
 
 def test_a_server_that_accepts_and_says_nothing_has_not_answered(listener, monkeypatch):
-    monkeypatch.setattr(module, "PATIENCE_S", 0.05)
+    monkeypatch.setattr(module, "PROBE_TIMEOUT_S", 0.05)
     assert options(listener.getsockname()) is False
 
 

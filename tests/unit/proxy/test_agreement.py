@@ -6,21 +6,21 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.consistency.read_quorum import Agreement, Spread
+from objstore.consistency.read_quorum import ReadQuorum, RepairPush
 from objstore.core.timestamp import Timestamp
-from objstore.wire.consistency.times import NOTHING, Times
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 
 
 def there(data, touched=None):
-    return Times(Timestamp(data), Timestamp(touched or data), True)
+    return ReplicaTimes(Timestamp(data), Timestamp(touched or data), True)
 
 
 def gone(data):
-    return Times(Timestamp(data), Timestamp(data), False)
+    return ReplicaTimes(Timestamp(data), Timestamp(data), False)
 
 
 def heard(count, *answers, voteless=()):
-    agreement = Agreement(count)
+    agreement = ReadQuorum(count)
     for primary, times in enumerate(answers):
         if times is not None:
             agreement.record(primary, times, set(range(primary + 1)) - set(voteless))
@@ -35,30 +35,30 @@ def heard(count, *answers, voteless=()):
         (2, [there(6), there(5)], (1,), None),
         (3, [there(5)], (), None),
         (3, [there(5), there(5)], (0, 1), None),
-        (3, [there(5), there(6)], (), Spread(1, (0,))),
+        (3, [there(5), there(6)], (), RepairPush(1, (0,))),
         (3, [there(5), there(6), there(6)], (1, 2), None),
         (3, [there(5), there(6), there(5)], (0, 2), None),
         (3, [there(5), there(6), there(7)], (1,), None),
         (3, [gone(7), there(5), gone(7)], (0, 2), None),
-        (3, [gone(7), there(5)], (), Spread(0, (1,))),
+        (3, [gone(7), there(5)], (), RepairPush(0, (1,))),
         (3, [gone(7), gone(7)], (0, 1), None),
-        (3, [there(5), NOTHING, NOTHING], (), Spread(0, (1, 2))),
+        (3, [there(5), NOTHING, NOTHING], (), RepairPush(0, (1, 2))),
         (3, [there(5), NOTHING, there(5)], (0, 2), None),
         (3, [NOTHING, NOTHING, NOTHING], (), None),
         # A POST at 8 and a PUT at 6, each on a majority: both count.
         (3, [there(5, 8), there(6), there(6, 8)], (2,), None),
-        (3, [there(5, 8), there(6)], (), Spread(1, (0,))),
+        (3, [there(5, 8), there(6)], (), RepairPush(1, (0,))),
         # It was deleted at 7 where a POST at 8 is of the object before.
         (3, [there(5, 8), gone(7), gone(7)], (1, 2), None),
         # It has expired: a GET says no more than when it was last changed.
         (3, [gone(8), there(5, 8)], (0, 1), None),
         # One POST on two bodies does not make them the same.
-        (4, [gone(2), there(1, 4), there(3, 4)], (), Spread(2, (0, 1))),
+        (4, [gone(2), there(1, 4), there(3, 4)], (), RepairPush(2, (0, 1))),
         (4, [there(5), there(5)], (), None),
         (4, [there(5), there(5), there(5)], (0, 1, 2), None),
         (4, [there(5), there(6), there(6), there(5)], (0, 3), None),
         # The PUT of 6 may be on its way to the first, and would then show below the POST that was read on 5.
-        (3, [there(5), there(5, 7), there(6, 7)], (), Spread(2, (0, 1))),
+        (3, [there(5), there(5, 7), there(6, 7)], (), RepairPush(2, (0, 1))),
         (3, [there(5, 7), there(5, 7), there(6, 7)], (0, 1), None),
         (3, [there(5), there(5, 7), there(8)], (1,), None),
     ],
@@ -77,15 +77,15 @@ def test_who_has_what_a_majority_has(count, answers, holders, spread):
         (3, [NOTHING, there(5)], (0,), (), None),
         (3, [there(5), there(5)], (0,), (), None),
         (3, [there(5), there(5), there(5)], (0,), (0, 1, 2), None),
-        (3, [there(5), there(6), there(5)], (0,), (), Spread(1, (2,))),
+        (3, [there(5), there(6), there(5)], (0,), (), RepairPush(1, (2,))),
         (3, [there(5), NOTHING, NOTHING], (0,), (), None),
         (3, [there(5), gone(7), gone(7)], (0,), (1, 2), None),
         # Whatever is left of the name is known now, and the newest of it may have been acknowledged.
-        (3, [there(5), there(6), there(5)], (0, 2), (), Spread(1, (0, 2))),
-        (3, [NOTHING, there(5), NOTHING], (0, 1, 2), (), Spread(1, (0, 2))),
-        (2, [NOTHING, there(5)], (0,), (), Spread(1, (0,))),
+        (3, [there(5), there(6), there(5)], (0, 2), (), RepairPush(1, (0, 2))),
+        (3, [NOTHING, there(5), NOTHING], (0, 1, 2), (), RepairPush(1, (0, 2))),
+        (2, [NOTHING, there(5)], (0,), (), RepairPush(1, (0,))),
         (5, [there(5), there(5), there(5), NOTHING], (3,), (0, 1, 2), None),
-        (5, [there(5), there(5), there(5), NOTHING], (2,), (), Spread(0, (3,))),
+        (5, [there(5), there(5), there(5), NOTHING], (2,), (), RepairPush(0, (3,))),
     ],
 )
 def test_who_may_have_lost_what_he_acknowledged_makes_no_majority(count, answers, voteless, holders, spread):
@@ -134,7 +134,7 @@ def test_no_majority_misses_what_another_one_has_acknowledged(count, writes):
         if is_acknowledged:
             (posts if kind == "post" else bodies).append(moment)
     for asked in combinations(range(count), count // 2 + 1):
-        agreement = Agreement(count)
+        agreement = ReadQuorum(count)
         for each in asked:
             agreement.record(each, copies[each], set(range(count)))
         holders = levelled(agreement)

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.middleware.auth.tempauth.filter import Tempauth
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.auth.tempauth.throttle import Throttle
+from objstore.middleware.auth.tempauth.throttle import LoginThrottle
 from tests.support.pipeline import send
 from tests.support.storage_nodes import StorageNodes
 
@@ -24,7 +24,7 @@ def ask(nodes):
     def sent(method, path="/auth/v1.0", origin=PAGE, allowed=PAGE, **headers):
         proxy = nodes.proxy(cors_allow_origin=allowed).app
         settings, _ = TempauthSettings.from_pairs({"user_test_tester": "testing .admin"})
-        auth = Tempauth(proxy, settings, default_key=lambda: bytes(32), throttle=Throttle(lambda _: None))
+        auth = Tempauth(proxy, settings, default_key=lambda: bytes(32), throttle=LoginThrottle(lambda _: None))
         headers = {"Origin": origin, **{name.replace("_", "-"): value for name, value in headers.items()}}
         return send(proxy.at_the_edge(auth), method, path, headers=headers)
 

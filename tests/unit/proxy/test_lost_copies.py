@@ -5,13 +5,13 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import Votes, withhold
+from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.http.client.api import ConnectionPool
 from objstore.peers.database_replication import DatabasePeers
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication import backfill
-from objstore.replication.backfill import CatchingUp
+from objstore.replication.backfill import Backfill
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.fs import Fs
@@ -46,7 +46,7 @@ def lose(nodes, number, kind):
     """Its drive is emptied, as far as this kind goes."""
     drive = nodes.device_root(number) / f"sd{number}"
     shutil.rmtree(drive / f"{kind}s", ignore_errors=True)
-    withhold(Fs(), drive)
+    mark_stale(Fs(), drive)
 
 
 def catch_up(nodes, number, kind):
@@ -55,8 +55,8 @@ def catch_up(nodes, number, kind):
     calls = ReplicateCalls(NodeClient("test", timeouts))
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=5.0, node_timeout_s=20.0)
     ask = peers.catch_up if kind == "container" else lambda node, *question: calls.catch_up(node, 0, *question)
-    votes = Votes(nodes.device_root(number), nodes.directory, f"{kind}s", clock)
-    replicator = CatchingUp(votes, Fs(), clock, ask)
+    votes = SyncStateStore(nodes.device_root(number), nodes.directory, f"{kind}s", clock)
+    replicator = Backfill(votes, Fs(), clock, ask)
     lacking = replicator.lacking(f"sd{number}", load(nodes.directory / f"{kind}.ring.gz"), number)
     return replicator.catch_up(f"sd{number}", lacking)
 
@@ -115,7 +115,7 @@ def test_it_does_not_before_all_others_have_brought_what_they_have(nodes, proxy,
 @KINDS
 def test_where_all_have_lost_something_what_is_left_counts(nodes, proxy, kind, hurt):
     for number in hurt[::2]:
-        withhold(Fs(), nodes.device_root(number) / f"sd{number}")
+        mark_stale(Fs(), nodes.device_root(number) / f"sd{number}")
     assert shown(proxy, kind) == WHOLE[kind]
 
 
@@ -160,7 +160,7 @@ CHANGES = {
 @pytest.mark.parametrize("change, status", CHANGES.values(), ids=CHANGES)
 def test_a_write_needs_a_majority_that_would_know_of_something_later(nodes, proxy, kind, hurt, change, status):
     for number in hurt[::2]:
-        withhold(Fs(), nodes.device_root(number) / f"sd{number}")
+        mark_stale(Fs(), nodes.device_root(number) / f"sd{number}")
     assert change(proxy) == status  # All of them together know.
     nodes.unplug(hurt[2])
     assert change(proxy) == 503

@@ -2,9 +2,9 @@
 
 import pytest
 
-from objstore.proxy.missing_filters import MEANINGS, Unserved
+from objstore.proxy.missing_filters import FEATURES, MissingFilters
 
-ALL = sorted({name for meaning in MEANINGS for name in meaning.filters})
+ALL = sorted({name for meaning in FEATURES for name in meaning.filters})
 # Requests that mean something, and the filters that understand it: (method, query, headers, filters).
 REQUESTS = [
     ("PUT", "extract-archive=tar", {}, ["bulk"]),
@@ -38,11 +38,11 @@ def environ(method, query, headers):
 @pytest.mark.parametrize(("method", "query", "headers", "filters"), REQUESTS)
 def test_a_meaning_that_nobody_serves_is_refused(method, query, headers, filters):
     request = environ(method, query, headers)
-    answer = Unserved(set(ALL) - set(filters)).refusal(request)
+    answer = MissingFilters(set(ALL) - set(filters)).refusal(request)
     assert answer is not None and answer.status == 501
     assert all(name in str(answer.body) for name in filters), "the client reads which filter is missing"
     for name in filters:
-        assert Unserved([name, *(set(ALL) - set(filters))]).refusal(request) is None
+        assert MissingFilters([name, *(set(ALL) - set(filters))]).refusal(request) is None
 
 
 def test_every_filter_has_a_request():
@@ -64,4 +64,4 @@ def test_every_filter_has_a_request():
     ],
 )
 def test_plain_requests_need_no_filter(method, query, headers):
-    assert Unserved([]).refusal(environ(method, query, headers)) is None
+    assert MissingFilters([]).refusal(environ(method, query, headers)) is None

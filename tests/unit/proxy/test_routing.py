@@ -1,7 +1,7 @@
 import pytest
 
 from objstore.core.limits import Limits
-from objstore.proxy.routing import Refusal, route
+from objstore.proxy.routing import RoutingFailure, route
 from tests.support.pipeline import make_environ
 
 
@@ -30,7 +30,7 @@ def routed(path, **extra):
 )
 def test_paths_that_lead_nowhere(path, status):
     found = routed(path)
-    assert isinstance(found, Refusal)
+    assert isinstance(found, RoutingFailure)
     assert found.response.status == status
 
 
@@ -51,4 +51,4 @@ def test_names_are_parsed(path, names):
 @pytest.mark.parametrize(("path", "is_allowed"), [("/v1/a/\0c", True), ("/v1/a/\0c/\0o", True), ("/v1/a/\0c/o", False)])
 def test_reserved_names_are_for_filters(path, is_allowed):
     found = routed(path, HTTP_X_BACKEND_ALLOW_RESERVED_NAMES="true")
-    assert isinstance(found, Refusal) != is_allowed
+    assert isinstance(found, RoutingFailure) != is_allowed

@@ -8,16 +8,16 @@ from itertools import combinations
 
 import pytest
 
-from objstore.consistency.in_sync_replicas import Voters
-from objstore.consistency.joint_quorum import Seats, seats_of
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import ReplicaSlots, replica_slots_of
+from objstore.consistency.sync_state import mark_stale
 from objstore.proxy.app import app_factory
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.ring import reload
 from objstore.ring.formats.ring_file import load, save
-from objstore.ring.model import HASH_BITS, Move, Node, Ring, RingHeader
+from objstore.ring.model import HASH_BITS, Move, ReplicaLocation, Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.consistency.times import NO_VOTE, naming
+from objstore.wire.consistency.times import STALE_HEADERS, primaries_header
 from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
 from tests.support.sharding import Sharding
@@ -27,16 +27,16 @@ ACCOUNT, CONTAINER, PATH = "/v1/AUTH_a", "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 A, B, C, D = range(4)
 BEFORE, AFTER = (A, B, C), (A, B, D)
 MEMBERS = {
-    A: Node(make_device(A), index=0),
-    B: Node(make_device(B), index=1),
-    D: Node(make_device(D), index=2),
-    C: Node(make_device(C), index=3, shares=2),
+    A: ReplicaLocation(make_device(A), index=0),
+    B: ReplicaLocation(make_device(B), index=1),
+    D: ReplicaLocation(make_device(D), index=2),
+    C: ReplicaLocation(make_device(C), index=3, shares=2),
 }
 
 
 @pytest.mark.parametrize("count", range(1, 7))
 def test_a_quorum_is_exactly_a_majority_of_the_old_placement_and_of_the_new_one(count):
-    seats, members = Seats(count, shared=0), range(count + 1)
+    seats, members = ReplicaSlots(count, shared=0), range(count + 1)
     old, new = set(members) - {0}, set(members) - {count}
     for size in range(count + 2):
         for some in map(set, combinations(members, size)):
@@ -46,20 +46,20 @@ def test_a_quorum_is_exactly_a_majority_of_the_old_placement_and_of_the_new_one(
 @pytest.mark.parametrize(
     ("responses", "voting"),
     [
-        ({B: {}, C: {}, D: NO_VOTE}, {B, C}),
-        ({B: {}, C: NO_VOTE, D: {}}, {B, D}),
+        ({B: {}, C: {}, D: STALE_HEADERS}, {B, C}),
+        ({B: {}, C: STALE_HEADERS, D: {}}, {B, D}),
         ({B: {}, C: {}, D: {}}, {B, C, D}),
-        ({B: {}, C: NO_VOTE, D: NO_VOTE}, {B}),
+        ({B: {}, C: STALE_HEADERS, D: STALE_HEADERS}, {B}),
         ({B: {}, C: {}}, {B}),
         ({B: {}, D: {}}, {B}),
-        ({B: naming(BEFORE), C: naming(AFTER), D: NO_VOTE}, {B, C}),
-        ({B: naming((A, B, 9)), C: {}, D: {}}, {B}),
+        ({B: primaries_header(BEFORE), C: primaries_header(AFTER), D: STALE_HEADERS}, {B, C}),
+        ({B: primaries_header((A, B, 9)), C: {}, D: {}}, {B}),
     ],
     ids=str,
 )
 @pytest.mark.parametrize("order", [1, -1])
 def test_the_shared_seat_counts_when_both_members_respond_and_one_is_in_sync(responses, voting, order):
-    voters = Voters(seats_of(MEMBERS.values()))
+    voters = InSyncReplicas(replica_slots_of(MEMBERS.values()))
     for device, headers in list(responses.items())[::order]:
         voters.record(MEMBERS[device], headers)
     assert voters.indexes == {MEMBERS[device].index for device in voting}
@@ -98,7 +98,7 @@ def begin_move(nodes, *, is_in_sync):
     if is_in_sync:
         shutil.copytree(nodes.device_root(C) / f"sd{C}", drive, dirs_exist_ok=True)
     else:
-        withhold(Fs(), drive)
+        mark_stale(Fs(), drive)
     assign(nodes.directory, AFTER, Move(C, D))
     restart(nodes)
 

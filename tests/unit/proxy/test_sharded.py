@@ -9,7 +9,7 @@ from urllib.parse import quote, urlencode
 
 import pytest
 
-from objstore.container.passes.replicate import Containers
+from objstore.container.passes.replicate import ContainerReplicationHooks
 from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.timestamp import Timestamp
 from objstore.db.location import CONTAINERS
@@ -19,7 +19,7 @@ from objstore.db.replication.outbound import local_state
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.proxy.shards import listing
 from objstore.wire import shard_range
-from objstore.wire.shard_range import State
+from objstore.wire.shard_range import ShardState
 from tests.support.database_replicas import Replicas
 from tests.support.sharding import Sharding
 from tests.support.storage_nodes import StorageNodes, eventually
@@ -183,8 +183,8 @@ def test_replicas_in_different_states_agree(site):
 def test_a_shard_that_is_being_shrunk_is_listed_with_its_acceptor(site):
     sharding = sharded(site)
     donor, acceptor, _ = sharding.shards
-    sharding.set_state([donor], State.SHRINKING)
-    sharding.set_state([acceptor._replace(lower="", timestamp=site.databases.clock.now().normal)], State.ACTIVE)
+    sharding.set_state([donor], ShardState.SHRINKING)
+    sharding.set_state([acceptor._replace(lower="", timestamp=site.databases.clock.now().normal)], ShardState.ACTIVE)
     site.put("a2")
     site.delete("a")
     assert live_names(sharding, acceptor.name) == ["a2", "b/2", "m"]
@@ -203,7 +203,7 @@ def test_a_listing_that_needs_a_lost_shard_is_503_and_the_container_is_not_delet
 def test_a_range_that_names_a_container_of_another_account_is_not_followed(site):
     sharding = sharded(site)
     assert site.proxy.put("/v1/AUTH_other/c").status == 201
-    sharding.set_state([sharding.shards[0]._replace(name="AUTH_other/c", upper="a")], State.ACTIVE)
+    sharding.set_state([sharding.shards[0]._replace(name="AUTH_other/c", upper="a")], ShardState.ACTIVE)
     site.put("0")
     assert site.proxy.get(PATH).status == 503
     assert live_names(sharding, "AUTH_other/c") == []
@@ -266,7 +266,7 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
     upkeep.forward_rows(root)
     assert [row.name for row in sharding.rows(ROOT, 2)] == ["new"]
     site.nodes.refuses = lambda kind, node, environ: False
-    kindred = Containers(upkeep.secrets, upkeep.ring, upkeep.clock, upkeep)
+    kindred = ContainerReplicationHooks(upkeep.secrets, upkeep.ring, upkeep.clock, upkeep)
     for root in sharding.brokers(ROOT):
         kindred.prepare(root.database, root.database.read(partial(local_state, datadir=CONTAINERS)))
     assert [sharding.rows(ROOT, replica) for replica in range(3)] == [[], [], []]
@@ -285,7 +285,7 @@ def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root
     site.put("z")
     assert site.counts() == (0, 0)
     assert site.proxy.delete(PATH).status == 409
-    sharding.set_state(sharding.shards, State.ACTIVE)
+    sharding.set_state(sharding.shards, ShardState.ACTIVE)
     site.delete("z")
     assert site.counts() == (1, 2)
     site.nodes.refuses = lambda kind, node, environ: False

@@ -6,11 +6,11 @@ from contextlib import closing
 
 import pytest
 
-from objstore.consistency.in_sync_replicas import Voters
+from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.proxy.app import app_factory
 from objstore.ring.formats.ring_file import load, save
-from objstore.ring.model import HASH_BITS, Node, Ring, RingHeader
-from objstore.wire.consistency.times import NO_VOTE, naming
+from objstore.ring.model import HASH_BITS, ReplicaLocation, Ring, RingHeader
+from objstore.wire.consistency.times import STALE_HEADERS, primaries_header
 from tests.support.database_replicas import Replicas
 from tests.support.rings import make_device
 from tests.support.sharding import Sharding
@@ -25,19 +25,19 @@ BEFORE, AFTER = (A, B, C), (A, B, D)
     ("answers", "expected"),
     [
         ({A: {}, C: {}}, {A, C}),
-        ({A: naming(BEFORE), C: naming(BEFORE)}, {A, C}),
-        ({A: NO_VOTE, C: {}}, {C}),
-        ({A: naming(AFTER), C: naming(BEFORE)}, {A}),
-        ({A: naming(BEFORE), C: naming(AFTER)}, {A}),
-        ({A: naming(AFTER) | NO_VOTE, B: {}, C: {}}, {B}),
+        ({A: primaries_header(BEFORE), C: primaries_header(BEFORE)}, {A, C}),
+        ({A: STALE_HEADERS, C: {}}, {C}),
+        ({A: primaries_header(AFTER), C: primaries_header(BEFORE)}, {A}),
+        ({A: primaries_header(BEFORE), C: primaries_header(AFTER)}, {A}),
+        ({A: primaries_header(AFTER) | STALE_HEADERS, B: {}, C: {}}, {B}),
     ],
     ids=["no rings", "one ring", "lost", "left out by another", "by itself", "by one without a vote"],
 )
 @pytest.mark.parametrize("order", [1, -1])
 def test_who_has_a_vote(answers, expected, order):
-    voters = Voters()
+    voters = InSyncReplicas()
     for number, headers in list(answers.items())[::order]:
-        voters.record(Node(make_device(number), index=number), headers)
+        voters.record(ReplicaLocation(make_device(number), index=number), headers)
     assert voters.indexes == expected
 
 

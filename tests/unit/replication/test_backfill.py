@@ -4,11 +4,11 @@ import shutil
 
 import pytest
 
-from objstore.consistency.sync_state import Votes, withhold
+from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.http.client.api import PeerTimedOut
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
-from objstore.replication.backfill import RING_KNOWN_S, CatchingUp
+from objstore.replication.backfill import RING_KNOWN_S, Backfill
 from objstore.ring.model import Move
 from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency import backfill
@@ -29,7 +29,7 @@ class Peers:
         self.asked = []
 
     def __call__(self, node, partition, headers, body):
-        _, partitions = backfill.asked({name.lower(): value for name, value in headers}.get, body)
+        _, partitions = backfill.parse_request({name.lower(): value for name, value in headers}.get, body)
         assert partition == partitions[0]
         self.asked.append((node.id, tuple(partitions)))
         answer = self.answers.get(node.id, lambda wanted: wanted)(partitions)
@@ -55,8 +55,8 @@ class Node:
         self.clock, self.peers, self.drive = SimClock(), Peers(), root / "d1"
         self.drive.mkdir()
         (root / "cache").mkdir()
-        self.votes = Votes(root, root / "cache", "objects", self.clock)
-        self.catching_up = CatchingUp(self.votes, Fs(), self.clock, self.peers)
+        self.votes = SyncStateStore(root, root / "cache", "objects", self.clock)
+        self.catching_up = Backfill(self.votes, Fs(), self.clock, self.peers)
 
     def has(self):
         return {partition for partition in range(8) if self.votes.has("d1", str(partition))}
@@ -71,7 +71,7 @@ class Node:
 def node(tmp_path):
     """Its drive was emptied, a while ago."""
     node = Node(tmp_path)
-    withhold(Fs(), node.drive)
+    mark_stale(Fs(), node.drive)
     node.catching_up.lacking("d1", RING, OWN)
     node.clock.advance(RING_KNOWN_S)
     return node

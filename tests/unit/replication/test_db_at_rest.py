@@ -47,7 +47,7 @@ class Nodes:
 @pytest.fixture
 def containers(tmp_path, monkeypatch):
     # Each test would have to wait for a second after every change.
-    monkeypatch.setattr(change_tokens, "SETTLED_S", 0.0)
+    monkeypatch.setattr(change_tokens, "STABLE_AFTER_S", 0.0)
     with StorageNodes(tmp_path) as nodes, contextlib.closing(Replicas(nodes, "container")) as replicas:
         yield replicas
 

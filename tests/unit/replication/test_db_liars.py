@@ -9,9 +9,9 @@ import pytest
 
 from objstore.db.replication.outbound import local_state
 from objstore.peers import database_replication
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.plan import Fate
-from objstore.replication.databases.sender import Sender
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.plan import PeerStatus
+from objstore.replication.databases.sender import DatabaseSender
 from tests.support.backends import POLICIES, SECRETS, container_server
 from tests.support.clock import SimClock
 from tests.support.databases import make_container, row, time_of
@@ -56,14 +56,14 @@ def sent(tmp_path, *answers):
     broker.add_many([row("a")])
     before = state_of(broker)
     with replica_server(*answers) as (server, place, peers):
-        sender = Sender(peers, Files(peers), POLICIES, SimClock())
+        sender = DatabaseSender(peers, DatabaseFileSender(peers), POLICIES, SimClock())
         report = sender.send(broker.database, before, place)
     return report, before, state_of(broker), server.operations
 
 
 def test_an_honest_peer_is_believed(tmp_path):
     report, before, after, asked = sent(tmp_path, reply(put_timestamp=LATER), (202, b""))
-    assert report.fate is Fate.CONFIRMED
+    assert report.fate is PeerStatus.CONFIRMED
     assert after.put_timestamp == LATER
     assert asked == ["sync", "merge_items", "merge_syncs"]
 
@@ -98,7 +98,7 @@ def test_an_honest_peer_is_believed(tmp_path):
 )
 def test_an_answer_to_sync_that_cannot_be_right_changes_nothing(tmp_path, lie):
     report, before, after, asked = sent(tmp_path, lie)
-    assert report.fate is Fate.FAILED and report.reason
+    assert report.fate is PeerStatus.FAILED and report.reason
     assert after == before
     assert asked == ["sync"]
 
@@ -106,14 +106,14 @@ def test_an_answer_to_sync_that_cannot_be_right_changes_nothing(tmp_path, lie):
 def test_an_answer_without_end_is_cut_off(tmp_path, monkeypatch):
     monkeypatch.setattr(database_replication, "REPLY_BYTES_MAX", 1000)
     report, before, after, _ = sent(tmp_path, reply(metadata=" " * 5000))
-    assert report.fate is Fate.FAILED
+    assert report.fate is PeerStatus.FAILED
     assert after == before
 
 
 @pytest.mark.parametrize("ranges", [b"{", b"{}", b'[{"name": 1}]', b"[7]"])
 def test_shard_ranges_that_are_none_stop_the_exchange(tmp_path, ranges):
     report, _, after, asked = sent(tmp_path, reply(shard_max_row=3), (200, ranges))
-    assert report.fate is Fate.FAILED
+    assert report.fate is PeerStatus.FAILED
     assert after.shard_max_row == -1
     assert asked == ["sync", "get_shard_ranges"]
 
@@ -127,7 +127,7 @@ def test_a_point_above_our_last_row_is_not_believed(tmp_path):
 @pytest.mark.parametrize("answers", [[(400, b"")], [(202, b""), (404, b"")]], ids=["the rows", "the points"])
 def test_a_peer_that_refuses_is_not_counted_as_having_them(tmp_path, answers):
     report, *_ = sent(tmp_path, reply(), *answers)
-    assert report.fate is Fate.FAILED
+    assert report.fate is PeerStatus.FAILED
 
 
 # The receiving side

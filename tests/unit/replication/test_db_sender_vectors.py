@@ -12,10 +12,10 @@ from objstore.db.container import broker as container
 from objstore.db.container.shards import merge_ranges
 from objstore.db.database import Databases
 from objstore.db.replication.outbound import local_state
-from objstore.peers.database_replication import Place
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.rsync import Rsync
-from objstore.replication.databases.sender import Limits, Sender
+from objstore.peers.database_replication import DatabaseLocation
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.rsync import DatabaseRsync
+from objstore.replication.databases.sender import DatabaseSender, RowLimits
 from objstore.wire.shard_range import shard_range_of
 from tests.support.backends import POLICIES
 from tests.support.clock import SimClock
@@ -39,7 +39,7 @@ OPERATIONS = (
 INFO = ("account", "container", "status_changed_at", "storage_policy_index")
 
 
-class Delivered(Rsync):
+class Delivered(DatabaseRsync):
     """An rsync that always succeeds, and brings nothing."""
 
     def push(self, command, cancelled):
@@ -128,9 +128,11 @@ def test_our_replicator_asks_as_recorded(tmp_path, sender_name, talk):
     ]
     _, device, partition, hash_hex = talk[0]["request"]["path"].split("/")
     with replica_server(*answers, device=device, partition=int(partition), hash_hex=hash_hex) as (server, place, peers):
-        sender = Sender(peers, Files(peers, Delivered("m::c")), POLICIES, SimClock(), Limits(per_diff=5))
+        sender = DatabaseSender(
+            peers, DatabaseFileSender(peers, Delivered("m::c")), POLICIES, SimClock(), RowLimits(per_diff=5)
+        )
         state = database.read(lambda connection: local_state(connection, database.location.datadir))
-        sender.send(database, state, Place(place.node, place.partition, place.hash))
+        sender.send(database, state, DatabaseLocation(place.node, place.partition, place.hash))
     assert [(asked.method, asked.path) for asked in server.asked] == [
         (each["request"]["method"], each["request"]["path"]) for each in talk
     ]

@@ -9,7 +9,7 @@ import pytest
 from objstore.db.connection import chexor
 from objstore.db.container.shards import merge_ranges, read_ranges
 from objstore.db.replication.outbound import snapshot
-from objstore.wire.shard_range import ShardRange, State
+from objstore.wire.shard_range import ShardRange, ShardState
 from tests.support.database_replicas import ACCOUNT, Replicas, at, rows
 from tests.support.storage_nodes import StorageNodes
 
@@ -22,7 +22,7 @@ def containers(tmp_path):
         yield replicas
 
 
-def shard(name, lower="", upper="", state=State.ACTIVE, when=1, epoch=None, deleted=0):
+def shard(name, lower="", upper="", state=ShardState.ACTIVE, when=1, epoch=None, deleted=0):
     time = at(when).normal
     return ShardRange(name, time, lower, upper, 0, 0, time, deleted, state, time, epoch, 0, -1)
 
@@ -38,7 +38,7 @@ def give_ranges(broker, *ranges):
 def ranges_of(containers, position):
     broker = containers.broker(position)
     found = broker.database.read(lambda connection: read_ranges(connection, with_deleted=True, with_own=True))
-    return {item.name: State(item.state) for item in found}
+    return {item.name: ShardState(item.state) for item in found}
 
 
 def make_fresh(broker):
@@ -70,7 +70,11 @@ def test_ranges_go_both_ways(containers):
     give_ranges(first, SHARDS[0])
     give_ranges(second, SHARDS[1])
     containers.replicate(0)
-    assert ranges_of(containers, 0) == ranges_of(containers, 1) == dict.fromkeys((s.name for s in SHARDS), State.ACTIVE)
+    assert (
+        ranges_of(containers, 0)
+        == ranges_of(containers, 1)
+        == dict.fromkeys((s.name for s in SHARDS), ShardState.ACTIVE)
+    )
     assert ranges_of(containers, 2).keys() >= {SHARDS[0].name}
 
 
@@ -86,25 +90,25 @@ def test_a_deleted_range_stays_deleted(containers):
 def test_rows_of_a_container_that_is_being_sharded_stay(containers):
     first, *_ = containers.make_all()
     first.add_many(rows("a"))
-    give_ranges(first, *SHARDS, shard(OWN, state=State.SHARDING, epoch=EPOCH))
+    give_ranges(first, *SHARDS, shard(OWN, state=ShardState.SHARDING, epoch=EPOCH))
     assert containers.replicate(0)["rows"] == 0
     assert containers.names_in(1) == []
-    assert ranges_of(containers, 1)[OWN] is State.SHARDING
+    assert ranges_of(containers, 1)[OWN] is ShardState.SHARDING
 
 
 def test_an_own_range_without_an_epoch_undoes_no_sharding(containers):
     first, second, _ = containers.make_all()
-    give_ranges(second, *SHARDS, shard(OWN, state=State.SHARDING, epoch=EPOCH))
+    give_ranges(second, *SHARDS, shard(OWN, state=ShardState.SHARDING, epoch=EPOCH))
     give_ranges(first, shard(OWN, when=50))
     containers.replicate(0)
-    assert ranges_of(containers, 1)[OWN] is State.SHARDING
+    assert ranges_of(containers, 1)[OWN] is ShardState.SHARDING
 
 
 def test_a_handoff_whose_rows_wait_for_their_shards_is_not_removed(containers):
     containers.make_all()
     handoff = containers.make(3)
     handoff.add_many(rows("only here"))
-    give_ranges(handoff, *SHARDS, shard(OWN, state=State.SHARDING, epoch=EPOCH))
+    give_ranges(handoff, *SHARDS, shard(OWN, state=ShardState.SHARDING, epoch=EPOCH))
     for _ in range(2):
         assert containers.replicate(3)["remove"] == 0
     assert containers.names_in(3) == ["only here"]
@@ -113,29 +117,29 @@ def test_a_handoff_whose_rows_wait_for_their_shards_is_not_removed(containers):
 def test_a_handoff_that_has_sharded_goes_once_its_ranges_are_known(containers):
     containers.make_all()
     handoff = containers.make(3)
-    give_ranges(handoff, *SHARDS, shard(OWN, state=State.SHARDED, epoch=EPOCH))
+    give_ranges(handoff, *SHARDS, shard(OWN, state=ShardState.SHARDED, epoch=EPOCH))
     assert containers.replicate(3)["remove"] == 1
-    assert ranges_of(containers, 0)[OWN] is State.SHARDED
+    assert ranges_of(containers, 0)[OWN] is ShardState.SHARDED
 
 
 def test_while_sharding_a_missing_replica_gets_the_file_with_the_rows(containers):
     first, _ = containers.make_all(count=2)
     first.add_many(rows("a", "b"))
-    give_ranges(first, *SHARDS, shard(OWN, state=State.SHARDING, epoch=EPOCH))
+    give_ranges(first, *SHARDS, shard(OWN, state=ShardState.SHARDING, epoch=EPOCH))
     make_fresh(first)
     for _ in range(2):
         containers.replicate(0)
     location = containers.broker(2).database.location
     assert [Path(path).name for path in location.files()] == [f"{location.hash}.db"]
     assert containers.names_in(2) == ["a", "b"]
-    assert ranges_of(containers, 2)[OWN] is State.SHARDING
+    assert ranges_of(containers, 2)[OWN] is ShardState.SHARDING
 
 
 def test_both_files_of_a_sharding_handoff_stay(containers):
     containers.make_all()
     handoff = containers.make(3)
     handoff.add_many(rows("a"))
-    give_ranges(handoff, *SHARDS, shard(OWN, state=State.SHARDING, epoch=EPOCH))
+    give_ranges(handoff, *SHARDS, shard(OWN, state=ShardState.SHARDING, epoch=EPOCH))
     make_fresh(handoff)
     for _ in range(2):
         assert containers.replicate(3)["remove"] == 0

@@ -9,11 +9,11 @@ import pytest
 from objstore.daemon.pass_ import EVERYTHING, FAILURES
 from objstore.db import on_disk
 from objstore.db.database import Database
-from objstore.object.passes.replicate.transfer import Small
+from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.replication import rsync_process
 from objstore.replication.databases import upload
-from objstore.replication.databases.rsync import Rsync
+from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.objects import drive_source
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.runtime import green
@@ -23,9 +23,9 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 from objstore.wire.consistency.times import SPREAD, TO
-from objstore.wire.replication.replicate_database import Piece
+from objstore.wire.replication.replicate_database import FilePiece
 from tests.support.backends import container_server
 from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
@@ -136,13 +136,13 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
 def test_an_upload_of_a_database_reports_507(tmp_path, hang):
     app = container_server(tmp_path)
     hang.at(upload, "_write", tmp_path / "sdb1")
-    assert call(app, "REPLICATE", db_rpc.RPC, dict(Piece("copy", 0).headers()), body=b"x").status == 507
+    assert call(app, "REPLICATE", db_rpc.RPC, dict(FilePiece("copy", 0).headers()), body=b"x").status == 507
 
 
 def test_an_upload_of_a_database_checks_free_space_in_a_thread_of_the_drive(tmp_path, monkeypatch):
     app, in_pool = container_server(tmp_path), []
     monkeypatch.setattr(Devices, "check_reserve", lambda *_: in_pool.append(green.is_in_pool()))
-    assert call(app, "REPLICATE", db_rpc.RPC, dict(Piece("copy", 0).headers()), body=b"x").status == 202
+    assert call(app, "REPLICATE", db_rpc.RPC, dict(FilePiece("copy", 0).headers()), body=b"x").status == 202
     assert in_pool == [True]
 
 
@@ -151,7 +151,7 @@ class HangingPush(RsyncPush):
         return HANGING_RSYNC
 
 
-class HangingRsync(Rsync):
+class HangingRsync(DatabaseRsync):
     def command(self, *args, **kwargs):
         return HANGING_RSYNC
 
@@ -165,7 +165,7 @@ def test_rsync_of_objects_is_stopped_when_the_receiving_drive_goes_out_of_servic
             copies.put(node, name)
         hang.at(DiskEngine, "invalidate", nodes.device_root(receiver) / f"sd{receiver}")
         replicator = make_replicator(nodes, others[0], rsync=HangingPush("{ip}::object"))
-        replicator.deliverer.small = Small(bytes=0)
+        replicator.deliverer.small = SmallTransferLimits(bytes=0)
         assert run_pass(replicator)[FAILURES] == 1
         hang.heal()
     assert rsync_process.CANCELLED in caplog.text
@@ -175,7 +175,7 @@ def test_rsync_of_a_database_is_stopped_when_the_receiving_drive_goes_out_of_ser
     responses = [(404, b""), (507, b""), (507, b"")]
     report, requests, _ = db_sender.sent(db_sender.make_container(tmp_path), *responses, rsync=HangingRsync("h::m"))
     assert requests == ["sync", "merge_syncs", "REPLICATE"]
-    assert report.fate is db_sender.Fate.UNMOUNTED
+    assert report.fate is db_sender.PeerStatus.UNMOUNTED
 
 
 def unreadable(*_):
@@ -184,7 +184,7 @@ def unreadable(*_):
 
 def test_an_unreadable_drive_does_not_end_the_search_for_partitions_of_objects(tmp_path, monkeypatch):
     with StorageNodes(tmp_path) as nodes:
-        monkeypatch.setattr(PartitionPlaces, "on_device", unreadable)
+        monkeypatch.setattr(PartitionDirectories, "on_device", unreadable)
         assert run_pass(make_replicator(nodes, 0))[FAILURES]
 
 

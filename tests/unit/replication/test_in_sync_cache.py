@@ -2,24 +2,24 @@
 
 import pytest
 
-from objstore.core.change_tokens import STAMP_BYTES, UNSETTLED
+from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
 from objstore.core.errors import BadRequest
 from objstore.http.wsgi.request import Request
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.replication import in_sync_cache
-from objstore.replication.in_sync_cache import LIFE_S, Agreements
-from objstore.ring.model import Node
-from objstore.wire.replication.change_tokens import CONTENT_TYPE, PARTITIONS_MAX, stamp_in
+from objstore.replication.in_sync_cache import LIFE_S, InSyncCache
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.replication.change_tokens import CONTENT_TYPE, PARTITIONS_MAX, token_in
 from tests.support.clock import SimClock
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 
-NODES = [Node(make_device(number)) for number in range(3)]
+NODES = [ReplicaLocation(make_device(number)) for number in range(3)]
 
 
 def stamp(text):
-    return text.encode().ljust(STAMP_BYTES, b".")
+    return text.encode().ljust(TOKEN_BYTES, b".")
 
 
 def question(body):
@@ -35,7 +35,7 @@ class Servers:
 
     def __call__(self, node, partition, body):
         self.asked.append(node.id)
-        response = in_sync_cache.answer(
+        response = in_sync_cache.respond(
             question(body), lambda partitions: [self.stamps[node.id][one] for one in partitions]
         )
         return Reply(node, response.status, response.headers, response.body)
@@ -48,7 +48,7 @@ def servers():
 
 @pytest.fixture
 def known(servers):
-    found = Agreements(SimClock().monotonic, lambda low, high: high)
+    found = InSyncCache(SimClock().monotonic, lambda low, high: high)
     for partition in range(6):
         found.note(partition, stamp("own"), [(node, servers.stamps[node.id][partition]) for node in NODES[:2]])
     return found
@@ -59,7 +59,7 @@ def test_nothing_has_changed(known, servers):
     assert (found.same, found.changed, servers.asked) == (12, set(), [0, 1])
 
 
-@pytest.mark.parametrize("new", [stamp("new"), UNSETTLED], ids=["another stamp", "none"])
+@pytest.mark.parametrize("new", [stamp("new"), UNSTABLE], ids=["another stamp", "none"])
 def test_a_partition_that_has_changed_anywhere_is_compared_again(known, servers, new):
     servers.stamps[1][4] = new
     found = known.compare(range(6), servers)
@@ -88,15 +88,15 @@ def test_a_node_that_does_not_answer_has_what_it_had(known, servers):
 
 
 def test_there_is_no_agreement_without_every_stamp():
-    known = Agreements(SimClock().monotonic)
-    known.note(1, UNSETTLED, [(NODES[0], stamp("a"))])
-    known.note(2, stamp("own"), [(NODES[0], stamp("a")), (NODES[1], UNSETTLED)])
-    assert not known.holds(1, UNSETTLED) and not known.holds(2, stamp("own"))
+    known = InSyncCache(SimClock().monotonic)
+    known.note(1, UNSTABLE, [(NODES[0], stamp("a"))])
+    known.note(2, stamp("own"), [(NODES[0], stamp("a")), (NODES[1], UNSTABLE)])
+    assert not known.holds(1, UNSTABLE) and not known.holds(2, stamp("own"))
 
 
 def test_an_agreement_ends_with_a_change_here_and_by_itself():
     clock = SimClock()
-    known = Agreements(clock.monotonic)
+    known = InSyncCache(clock.monotonic)
     known.note(1, stamp("own"), [])
     assert known.holds(1, stamp("own")) and not known.holds(1, stamp("new"))
     clock.advance(LIFE_S)
@@ -107,7 +107,7 @@ def test_agreements_outlive_a_restart(known, tmp_path):
     clock, path = SimClock(), tmp_path / "a"
     known.note(7, stamp("own"), [(NODES[0], stamp("0/7")), (NODES[2], stamp("2/7"))], b"files")
     known.save(path)
-    again = Agreements(clock.monotonic)
+    again = InSyncCache(clock.monotonic)
     again.load(path, lambda partition: NODES)
     assert again.holds(7, stamp("own")) and again.contents(7) == b"files"
     clock.advance(LIFE_S)
@@ -116,8 +116,8 @@ def test_agreements_outlive_a_restart(known, tmp_path):
 
 def test_nothing_is_kept_about_nodes_that_the_ring_does_not_name_any_more(known, tmp_path):
     known.save(tmp_path / "a")
-    for nodes in (NODES[1:], NODES[:2], (*NODES, Node(make_device(3)))):
-        again = Agreements(SimClock().monotonic)
+    for nodes in (NODES[1:], NODES[:2], (*NODES, ReplicaLocation(make_device(3)))):
+        again = InSyncCache(SimClock().monotonic)
         again.load(tmp_path / "a", lambda partition, nodes=nodes: nodes)
         assert not again.holds(0, stamp("own"))
 
@@ -127,13 +127,13 @@ def test_nothing_is_kept_about_nodes_that_the_ring_does_not_name_any_more(known,
 )
 def test_a_damaged_file_says_nothing(tmp_path, text):
     (tmp_path / "a").write_text(text)
-    known = Agreements(SimClock().monotonic)
+    known = InSyncCache(SimClock().monotonic)
     known.load(tmp_path / "a", lambda partition: NODES)
     assert known.contents(1) is None
 
 
 def test_many_partitions_are_several_questions():
-    known, count = Agreements(SimClock().monotonic), PARTITIONS_MAX + 1
+    known, count = InSyncCache(SimClock().monotonic), PARTITIONS_MAX + 1
     for partition in range(count):
         known.note(partition, stamp("own"), [(NODES[0], stamp("a"))])
     servers = Servers({0: dict.fromkeys(range(count), stamp("a"))})
@@ -141,12 +141,12 @@ def test_many_partitions_are_several_questions():
     assert servers.asked == [0, 0]
 
 
-@pytest.mark.parametrize("size", [0, STAMP_BYTES, STAMP_BYTES + 3, STAMP_BYTES + 4 * (PARTITIONS_MAX + 1)])
+@pytest.mark.parametrize("size", [0, TOKEN_BYTES, TOKEN_BYTES + 3, TOKEN_BYTES + 4 * (PARTITIONS_MAX + 1)])
 def test_a_question_that_is_none_is_refused(size):
     with pytest.raises(BadRequest):
-        in_sync_cache.answer(question(b"x" * size), lambda partitions: [])
+        in_sync_cache.respond(question(b"x" * size), lambda partitions: [])
 
 
 @pytest.mark.parametrize("text", ["", "xyz", "00" * 15, "é"])
 def test_a_stamp_that_is_none_is_none(text):
-    assert stamp_in({"x-backend-objstore-stamp": text}) == UNSETTLED
+    assert token_in({"x-backend-objstore-stamp": text}) == UNSTABLE

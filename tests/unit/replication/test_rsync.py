@@ -2,16 +2,16 @@
 
 import pytest
 
-from objstore.replication.objects.rsync import TEMPORARY_PATTERN, Pushed, RsyncPush
+from objstore.replication.objects.rsync import TEMPORARY_PATTERN, RsyncPush, RsyncResult
 from objstore.replication.rsync_module import checked_module, module_of
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from tests.support.rings import make_device
 
 MODULE = "{replication_ip}::object"
 
 
 def node(**fields):
-    return Node(make_device(3, **fields), index=0)
+    return ReplicaLocation(make_device(3, **fields), index=0)
 
 
 MODULES = {
@@ -88,12 +88,12 @@ def script(tmp_path, text):
 OUTPUT = "echo '<f+++++++++ aaa/h/1.data'; echo 'cd+++++++++ aaa/'; echo '<f+++++++++ aaa/h/1.meta'"
 BUSY = "@ERROR: max connections (4) reached -- try again later"
 RUNS = {
-    "well": (f"{OUTPUT}; exit 0", Pushed(2)),
-    "files vanished": (f"{OUTPUT}; exit 24", Pushed(2)),
-    "failed": ("echo no room; exit 11", Pushed(0, "rsync ended with 11: no room")),
-    "no daemon": ("echo refused; exit 10", Pushed(0, "rsync ended with 10: refused", True)),
-    "no such module": ("echo unknown; exit 5", Pushed(0, "rsync ended with 5: unknown", True)),
-    "busy": (f"echo '{BUSY}'; exit 5", Pushed(0, f"rsync ended with 5: {BUSY}", is_busy=True)),
+    "well": (f"{OUTPUT}; exit 0", RsyncResult(2)),
+    "files vanished": (f"{OUTPUT}; exit 24", RsyncResult(2)),
+    "failed": ("echo no room; exit 11", RsyncResult(0, "rsync ended with 11: no room")),
+    "no daemon": ("echo refused; exit 10", RsyncResult(0, "rsync ended with 10: refused", True)),
+    "no such module": ("echo unknown; exit 5", RsyncResult(0, "rsync ended with 5: unknown", True)),
+    "busy": (f"echo '{BUSY}'; exit 5", RsyncResult(0, f"rsync ended with 5: {BUSY}", is_busy=True)),
 }
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.replication import scrub
-from objstore.replication.scrub import CLOSE_LOOKS, LOOKS, LOOKS_MAX, PAUSE_S, Patrol
+from objstore.replication.scrub import DIRECTORIES_MAX, DIRECTORIES_PER_PASS, FULL_CHECKS_MAX, PAUSE_S, Scrubber
 from tests.support.clock import SimClock
 
 
@@ -16,7 +16,7 @@ class Disk:
         self.looked = []
         self.lost = set()
         self.clock = SimClock()
-        self.patrol = Patrol(self.clock.monotonic)
+        self.patrol = Scrubber(self.clock.monotonic)
         monkeypatch.setattr(scrub, "file_count", lambda path: self.files)
 
     def look(self, partition, is_quick):
@@ -38,7 +38,7 @@ def test_all_partitions_have_their_turn(disk):
     for _ in range(4):
         disk.walk(20)
         seen += [partition for partition, _ in disk.looked]
-    assert seen == list(range(20)) and LOOKS == 500
+    assert seen == list(range(20)) and DIRECTORIES_PER_PASS == 500
 
 
 def test_a_small_disk_is_looked_at_whole_in_every_pass(disk):
@@ -76,8 +76,8 @@ def test_a_round_of_a_large_disk_is_quick_after_a_while_and_ends(disk):
     disk.walk(10_000)
     disk.files -= 1
     disk.walk(10_000)
-    assert sum(not is_quick for _, is_quick in disk.looked) == CLOSE_LOOKS // 100
-    assert len(disk.looked) == LOOKS_MAX // 100
+    assert sum(not is_quick for _, is_quick in disk.looked) == FULL_CHECKS_MAX // 100
+    assert len(disk.looked) == DIRECTORIES_MAX // 100
 
 
 def test_files_that_are_there_for_a_moment_are_not_counted(disk, monkeypatch):

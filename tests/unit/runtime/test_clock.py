@@ -1,12 +1,12 @@
 """runtime/clock.py: writes of one process have dates of their own."""
 
-from objstore.runtime.clock import DatingClock
+from objstore.runtime.clock import UniqueTimestampClock
 from tests.support.clock import SimClock
 
 
 def test_no_two_writes_of_a_process_have_the_same_date():
     clock = SimClock()
-    dating = DatingClock(clock)
+    dating = UniqueTimestampClock(clock)
     found = [dating.now() for _ in range(5)]
     assert found == sorted(set(found)) and found[0] == clock.now()
     clock.advance(1)

@@ -6,7 +6,7 @@ import pytest
 
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
-from objstore.s3.heartbeat import patient
+from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from tests.support.pipeline import make_environ
@@ -35,21 +35,21 @@ class Work:
 
 def begun(work):
     """The answer to work that takes longer than one waits."""
-    return patient(make_environ("PUT", "/photos/a"), work, interval_s=0.001)
+    return with_heartbeat(make_environ("PUT", "/photos/a"), work, interval_s=0.001)
 
 
 def test_work_that_is_done_soon_is_answered_as_it_is():
     answer = Response(200, {"x-amz-version-id": "1"}, COPIED)
-    assert patient({}, lambda: answer) is answer
+    assert with_heartbeat({}, lambda: answer) is answer
     refused = Work(S3Error("NoSuchKey"))
     refused.may_end.set()
     with pytest.raises(S3Error, match="NoSuchKey"):
-        patient({}, refused)
+        with_heartbeat({}, refused)
 
 
 def test_work_that_is_done_at_the_very_moment_counts_as_soon():
     answer = Response(200, {}, COPIED)
-    assert patient({}, lambda: answer, interval_s=0) is answer
+    assert with_heartbeat({}, lambda: answer, interval_s=0) is answer
 
 
 @pytest.mark.parametrize(

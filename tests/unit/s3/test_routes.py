@@ -4,10 +4,10 @@ import pytest
 
 from objstore.s3 import routes
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.target import Target
+from objstore.s3.protocol.target import S3Target
 from tests.support.pipeline import make_environ
 
-TARGETS = {"bucket": Target("bucket"), "object": Target("bucket", "key")}
+TARGETS = {"bucket": S3Target("bucket"), "object": S3Target("bucket", "key")}
 OF_AWS = {
     ("GET", "bucket"): """
         abac accelerate acl analytics cors default-storage-class encryption intelligent-tiering inventory lifecycle

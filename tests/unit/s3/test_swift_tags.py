@@ -6,7 +6,7 @@ import json
 import pytest
 
 from objstore.s3.settings import S3Settings
-from objstore.s3.swift_tags import StorageTags
+from objstore.s3.swift_tags import SwiftTags
 from tests.support.object_filters import FilteredClient
 
 _numbers = itertools.count()
@@ -36,7 +36,7 @@ class Photos:
 
 @pytest.fixture
 def photos(nodes):
-    return Photos(FilteredClient(nodes.proxy(), outside=lambda app: StorageTags(app, S3Settings())))
+    return Photos(FilteredClient(nodes.proxy(), outside=lambda app: SwiftTags(app, S3Settings())))
 
 
 @pytest.mark.parametrize("name", ["a/cat", ""], ids=["object", "container"])

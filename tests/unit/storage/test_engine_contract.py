@@ -8,7 +8,7 @@ from objstore.storage.engine import Absent
 from objstore.storage.files.outbox.pending import DeferredUpdate
 from objstore.storage.files.promises import HELD_S, KEPT_S
 from objstore.storage.memory import MemoryEngine
-from objstore.wire.consistency.promise import Order
+from objstore.wire.consistency.promise import WriteOrder
 from tests.support.clock import SimClock
 from tests.support.objects import make_address, make_disk_engine, put, ts
 
@@ -210,7 +210,7 @@ def test_an_unknown_device_is_refused(engine):
         lambda: engine.open(address),
         lambda: engine.create(address, 1),
         lambda: engine.store(address, b"x", 0, ts(1), {}),
-        lambda: engine.check_room("sdz", 1),
+        lambda: engine.check_free_space("sdz", 1),
         lambda: engine.delete(address, ts(1)),
         lambda: engine.post(address, ts(1), {}, None),
         lambda: engine.hashes("sdz", 0, "5"),
@@ -270,7 +270,7 @@ def promise(engine, at, data=0, touched=None):
     engine.promise(ADDRESS, ts(at), ts(data), ts(data if touched is None else touched))
 
 
-def write(engine, how, at, order=Order.BY_DATE):
+def write(engine, how, at, order=WriteOrder.BY_DATE):
     if how == "commit":
         with engine.create(ADDRESS, 3) as writer:
             writer.write(b"new")
@@ -294,7 +294,7 @@ def test_nothing_dated_earlier_comes_before_a_promised_write(engine, how):
         write(engine, how, 20.0)
     assert refused.value.timestamp == ts(30.0)
     assert engine.live(ADDRESS).timestamp == ts(10.0)
-    write(engine, how, 30.0, order=Order.PROMISED)
+    write(engine, how, 30.0, order=WriteOrder.PROMISED)
     assert engine.live(ADDRESS).timestamp == ts(30.0)
 
 
@@ -304,7 +304,7 @@ def test_a_promise_ends_when_the_object_changes(engine, how):
     promise(engine, 30.0, 10.0)
     put(engine, ADDRESS, b"later", 40.0)
     with pytest.raises(Conflict) as refused:
-        write(engine, how, 30.0, order=Order.PROMISED)
+        write(engine, how, 30.0, order=WriteOrder.PROMISED)
     assert refused.value.timestamp == ts(40.0)
     assert whole(engine) == b"later"
 
@@ -316,13 +316,13 @@ def test_a_write_that_is_to_be_the_last_lies_below_nothing(engine, how, there):
     write(engine, there, 30.0)
     before = engine.live(ADDRESS).names
     with pytest.raises(Conflict) as refused:
-        write(engine, how, 20.0, Order.LAST)
+        write(engine, how, 20.0, WriteOrder.LAST)
     assert (refused.value.timestamp, engine.live(ADDRESS).names) == (ts(30.0), before)
-    write(engine, "store", 40.0, Order.LAST)
+    write(engine, "store", 40.0, WriteOrder.LAST)
     assert engine.live(ADDRESS).timestamp == ts(40.0)
 
 
-@pytest.mark.parametrize("order", [Order.BY_DATE, Order.PROMISED], ids=["brought", "sent"])
+@pytest.mark.parametrize("order", [WriteOrder.BY_DATE, WriteOrder.PROMISED], ids=["brought", "sent"])
 def test_a_later_post_comes_after_the_promised_write(engine, order):
     put(engine, ADDRESS, b"old", 10.0)
     promise(engine, 30.0, 10.0)
@@ -340,21 +340,21 @@ def test_a_later_post_stands_in_for_no_promised_write_but_a_post(engine, clock, 
     clock.advance(HELD_S + 0.1)
     write(engine, "post", 40.0)
     with pytest.raises(Conflict if how == "post" else LostPromise):
-        write(engine, how, 30.0, Order.PROMISED)
+        write(engine, how, 30.0, WriteOrder.PROMISED)
 
 
 def test_a_promise_is_good_for_one_write(engine):
     promise(engine, 30.0)
-    write(engine, "store", 30.0, order=Order.PROMISED)
+    write(engine, "store", 30.0, order=WriteOrder.PROMISED)
     with pytest.raises(LostPromise):
-        write(engine, "store", 40.0, order=Order.PROMISED)
+        write(engine, "store", 40.0, order=WriteOrder.PROMISED)
 
 
 def test_a_promised_write_comes_in_time_or_not_at_all(engine, clock):
     promise(engine, 30.0)
     clock.advance(KEPT_S + 0.1)
     with pytest.raises(LostPromise):
-        write(engine, "store", 30.0, order=Order.PROMISED)
+        write(engine, "store", 30.0, order=WriteOrder.PROMISED)
     with pytest.raises(Promised):
         write(engine, "store", 20.0)
     clock.advance(HELD_S - KEPT_S)

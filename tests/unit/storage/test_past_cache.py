@@ -54,7 +54,7 @@ def test_what_does_not_lie_as_the_disk_wants_it(tmp_path):
 
 def test_what_is_still_in_the_cache_takes_its_time_at_the_end(tmp_path):
     class Cached(Fs):
-        def bypass_cache(self, fd, is_on):
+        def set_direct_io(self, fd, is_on):
             return False
 
     engine = make_disk_engine(tmp_path, fs=Cached(), settings=WriteSettings(3 * PAGE, past_cache_from_bytes=PAGE))

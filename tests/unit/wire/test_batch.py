@@ -10,14 +10,14 @@ from objstore.core.errors import BadRequest
 from objstore.core.names import quoted
 from objstore.wire.batch import (
     METHODS,
-    QUESTION_BYTES,
+    REQUEST_BYTES,
     REQUESTS_AT_MOST,
-    Answered,
-    Item,
-    answer,
-    parse_answer,
-    parse_question,
-    question,
+    BatchItem,
+    BatchItemResponse,
+    encode_request,
+    encode_response,
+    parse_request,
+    parse_response,
 )
 
 ROW = ["HEAD", "/sdb1/5/a/c/o", {"x-timestamp": "1"}]
@@ -26,7 +26,7 @@ ROW = ["HEAD", "/sdb1/5/a/c/o", {"x-timestamp": "1"}]
 @given(
     st.lists(
         st.builds(
-            Item,
+            BatchItem,
             st.sampled_from(METHODS),
             st.text(st.characters(codec="utf-8"), min_size=1).map(lambda name: quoted(f"/sdb1/5/a/c/{name}")),
             st.dictionaries(
@@ -39,13 +39,13 @@ ROW = ["HEAD", "/sdb1/5/a/c/o", {"x-timestamp": "1"}]
     )
 )
 def test_a_question_is_read_as_it_was_asked(items):
-    assert parse_question(question(items)) == items
+    assert parse_request(encode_request(items)) == items
 
 
 def test_the_longest_names_fit():
     path = "/" + "d" * 255 + "/1234567890" + "".join("/" + "%FF" * length for length in (256, 256, 1024))
     headers = dict.fromkeys(("x-timestamp", "x-if-delete-at", "x-backend-clean-expiring-object-queue"), "1" * 40)
-    assert len(question([Item("DELETE", path, headers)] * REQUESTS_AT_MOST)) < QUESTION_BYTES
+    assert len(encode_request([BatchItem("DELETE", path, headers)] * REQUESTS_AT_MOST)) < REQUEST_BYTES
 
 
 @pytest.mark.parametrize(
@@ -79,18 +79,18 @@ def test_the_longest_names_fit():
 )
 def test_what_is_no_question_is_refused(rows):
     with pytest.raises(BadRequest):
-        parse_question(json.dumps(rows).encode())
+        parse_request(json.dumps(rows).encode())
 
 
-@pytest.mark.parametrize("body", [b"", b"\xff", b"[" * 100_000, question([Item(*ROW)])[:-1]])
+@pytest.mark.parametrize("body", [b"", b"\xff", b"[" * 100_000, encode_request([BatchItem(*ROW)])[:-1]])
 def test_what_is_no_json_is_refused(body):
     with pytest.raises(BadRequest):
-        parse_question(body)
+        parse_request(body)
 
 
 def test_an_answer_is_read_as_it_was_given():
-    answers = [Answered(200, {"x-object-meta-a": "\xc3\xa9"}), Answered(404, {})]
-    assert parse_answer(answer(answers), 2) == answers
+    answers = [BatchItemResponse(200, {"x-object-meta-a": "\xc3\xa9"}), BatchItemResponse(404, {})]
+    assert parse_response(encode_response(answers), 2) == answers
 
 
 @pytest.mark.parametrize(
@@ -113,4 +113,4 @@ def test_an_answer_is_read_as_it_was_given():
 )
 def test_what_is_no_answer_is_not_believed(body):
     with pytest.raises(ValueError):
-        parse_answer(body, 2)
+        parse_response(body, 2)

@@ -8,28 +8,28 @@ from objstore.core.errors import BadRequest
 from objstore.wire.collect import (
     OBJECT_BYTES,
     OBJECTS_AT_MOST,
-    QUESTION_BYTES,
-    Wanted,
+    REQUEST_BYTES,
+    CollectItem,
     are_here,
+    encode_request,
     here,
     is_plain,
-    parse_question,
-    question,
+    parse_request,
 )
 from objstore.wire.collect import split as split_
 
 ROW = ["5", "/AUTH_a/c/o", "e", 3]
-WANTED = [Wanted("5", f"/AUTH_a/c/{name}", "e", size) for name, size in (("a", 3), ("b", 0), ("c", 2))]
+WANTED = [CollectItem("5", f"/AUTH_a/c/{name}", "e", size) for name, size in (("a", 3), ("b", 0), ("c", 2))]
 
 
 def test_a_question_is_read_as_it_was_asked():
-    wanted = [Wanted("5", "/AUTH_a/c/ü\n\x00", "e", 65536), Wanted("7", "/AUTH_a/c/o", "f", 0)]
-    assert parse_question(question(wanted)) == wanted
+    wanted = [CollectItem("5", "/AUTH_a/c/ü\n\x00", "e", 65536), CollectItem("7", "/AUTH_a/c/o", "f", 0)]
+    assert parse_request(encode_request(wanted)) == wanted
 
 
 def test_the_longest_names_fit():
     name = "/" + "\x01" * 256 + "/" + "\x01" * 256 + "/" + "\x01" * 1024
-    assert len(question([Wanted("1" * 10, name, "0" * 32, 65536)] * OBJECTS_AT_MOST)) < QUESTION_BYTES
+    assert len(encode_request([CollectItem("1" * 10, name, "0" * 32, 65536)] * OBJECTS_AT_MOST)) < REQUEST_BYTES
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_the_longest_names_fit():
 )
 def test_what_is_no_question_is_refused(body):
     with pytest.raises(BadRequest):
-        parse_question(body)
+        parse_request(body)
 
 
 @pytest.mark.parametrize(

@@ -3,11 +3,11 @@
 import pytest
 
 from objstore.core.hashing import HashSecrets
-from objstore.wire.expiry_queue import ExpiryQueue, Task, task_of
+from objstore.wire.expiry_queue import ExpiryQueue, ExpiryTask, task_of
 from tests.support.objects import ts
 
 QUEUE = ExpiryQueue(HashSecrets(b"wire-prefix", b"wire-suffix"))
-TASK = Task("1795318588-AUTH_a/c/o", ts(1795318588), "AUTH_a", "c", "o")
+TASK = ExpiryTask("1795318588-AUTH_a/c/o", ts(1795318588), "AUTH_a", "c", "o")
 NAMES = ("AUTH_wire", "c1", "brief")
 
 
@@ -48,7 +48,7 @@ def test_the_removal_is_of_the_same_row():
 
 def test_a_deletion_is_read_as_one():
     row = QUEUE.deletion(ts(1795238402.5), NAMES, ts(1795238500))
-    assert task_of(row.obj, row.content_type) == Task(row.obj, ts(1795238402.5), *NAMES, True)
+    assert task_of(row.obj, row.content_type) == ExpiryTask(row.obj, ts(1795238402.5), *NAMES, True)
     assert (row.container, row.timestamp) == (QUEUE.container(1795238402, *NAMES), ts(1795238500))
 
 
@@ -56,16 +56,16 @@ def test_a_deletion_is_read_as_one():
     "entry, content_type, task",
     [
         ("1795318588-AUTH_a/c/o", "text/plain;swift_expirer_bytes=10", TASK),
-        ("0000000001-a/c/o-1/x-2/", "", Task("0000000001-a/c/o-1/x-2/", ts(1), "a", "c", "o-1/x-2/")),
+        ("0000000001-a/c/o-1/x-2/", "", ExpiryTask("0000000001-a/c/o-1/x-2/", ts(1), "a", "c", "o-1/x-2/")),
         (
             "1795238402.00001-a/c/o",
             "application/async-deleted",
-            Task("1795238402.00001-a/c/o", ts(1795238402.00001), "a", "c", "o", True),
+            ExpiryTask("1795238402.00001-a/c/o", ts(1795238402.00001), "a", "c", "o", True),
         ),
         (
             "1795238402-a/c/o",
             "application/async-deleted;x=y",
-            Task("1795238402-a/c/o", ts(1795238402), "a", "c", "o", True),
+            ExpiryTask("1795238402-a/c/o", ts(1795238402), "a", "c", "o", True),
         ),
         ("1795318588", "", None),
         ("-a/c/o", "", None),

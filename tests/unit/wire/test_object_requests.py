@@ -5,7 +5,7 @@ import pytest
 from objstore.core.errors import BadRequest
 from objstore.core.timestamp import Timestamp
 from objstore.wire import object_change, object_read
-from objstore.wire.consistency.times import Times
+from objstore.wire.consistency.times import ReplicaTimes
 from tests.support.objects import ts
 
 SLO, OTHER = "x-object-sysmeta-slo-etag", "x-object-sysmeta-other"
@@ -51,8 +51,8 @@ def test_some_objects_are_sent_whole(names, is_whole):
 def test_times_are_read_as_they_were_said():
     headers = {}
     changed, written = Timestamp(ts(9).ticks, 1), ts(5)
-    object_read.date(headers, changed, written)
-    assert Times.of(True, headers) == Times(written, changed, True)
+    object_read.add_timestamps(headers, changed, written)
+    assert ReplicaTimes.of(True, headers) == ReplicaTimes(written, changed, True)
     assert headers["x-timestamp"] == ts(9).normal
-    assert Times.of(False, object_read.absence(changed)) == Times(changed, changed, False)
-    assert not Times.of(False, object_read.absence(None)).is_known
+    assert ReplicaTimes.of(False, object_read.absence(changed)) == ReplicaTimes(changed, changed, False)
+    assert not ReplicaTimes.of(False, object_read.absence(None)).is_known

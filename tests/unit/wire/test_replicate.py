@@ -3,10 +3,10 @@ wire/replication/change_tokens.py."""
 
 import pytest
 
-from objstore.core.change_tokens import UNSETTLED
+from objstore.core.change_tokens import UNSTABLE
 from objstore.core.errors import BadRequest
 from objstore.wire.replication import change_tokens, replicate_database, replicate_objects
-from objstore.wire.replication.replicate_database import Piece, State
+from objstore.wire.replication.replicate_database import DatabaseState, FilePiece
 
 
 def test_digests_of_suffixes():
@@ -31,24 +31,24 @@ def test_the_state_of_a_replica(more):
     operation, sent = replicate_database.decode(replicate_database.encode("sync", *arguments))
     assert (operation, sent) == ("sync", arguments)
     found = replicate_database.state_of(replicate_database.fields_of(sent), {})
-    assert found == State(5, "0" * 32, "id", AT, AT, "0", {}, *more)
+    assert found == DatabaseState(5, "0" * 32, "id", AT, AT, "0", {}, *more)
 
 
 def test_a_piece_of_a_file():
-    piece = Piece("sender-id", 70)
+    piece = FilePiece("sender-id", 70)
     headers = {name.lower(): value for name, value in piece.headers()}
-    assert Piece.of(headers.get) == piece
-    assert Piece.of({"content-type": "application/json"}.get) is None
+    assert FilePiece.of(headers.get) == piece
+    assert FilePiece.of({"content-type": "application/json"}.get) is None
     with pytest.raises(BadRequest):
-        Piece.of({**headers, "x-backend-db-file": "../passwd"}.get)
+        FilePiece.of({**headers, "x-backend-db-file": "../passwd"}.get)
 
 
 def test_stamps_that_have_changed():
     remembered = {3: b"a" * 16, 9: b"b" * 16}
-    question = change_tokens.Question.parse(change_tokens.Question.about(remembered).encode())
+    question = change_tokens.ChangeTokenQuery.parse(change_tokens.ChangeTokenQuery.about(remembered).encode())
     assert question.partitions == [3, 9]
     assert question.is_unchanged(list(remembered.values()))
-    assert not question.is_unchanged([b"a" * 16, UNSETTLED])
+    assert not question.is_unchanged([b"a" * 16, UNSTABLE])
     kind = {"content-type": change_tokens.CONTENT_TYPE}
     assert change_tokens.changed(remembered, kind, b"a" * 16 + b"c" * 16) == {9}
     assert change_tokens.changed(remembered, {}, b"a" * 16 + b"b" * 16) == {3, 9}

@@ -3,10 +3,10 @@
 import pytest
 
 from objstore.core.errors import BadRequest
-from objstore.wire.update_targets import CONTAINER, FOOTERS, QUEUE, Target, decode, encode, shard_path, targets_of
+from objstore.wire.update_targets import CONTAINER, FOOTERS, QUEUE, UpdateTarget, decode, encode, shard_path, targets_of
 from tests.support.rings import make_ring
 
-TARGETS = (Target("10.0.0.1", 6201, "sda", "87"), Target("fd00::2", 6202, "sdb", "87"))
+TARGETS = (UpdateTarget("10.0.0.1", 6201, "sda", "87"), UpdateTarget("fd00::2", 6202, "sdb", "87"))
 
 
 def lookup(lines):

@@ -26,9 +26,9 @@ from objstore.config.settings import reads
 from objstore.container.passes.reconcile.plan import (
     MOVE_OFFSET,
     TOMBSTONE_OFFSET,
-    Copy,
-    Entry,
-    Step,
+    MisplacedEntry,
+    PolicyCopy,
+    ReconcileStep,
     claim_of,
     entry_of,
     later,
@@ -41,9 +41,9 @@ from objstore.container.passes.reconcile.settings import ContainerReconcilerSett
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import Surroundings
-from objstore.daemon.node_share import TAKEOVER_S, Shares, belongs
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.container.misplaced import QUEUE_ACCOUNT
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
@@ -59,19 +59,19 @@ from objstore.wire.request import POLICY_INDEX
 
 SLICES = 16
 """The number of jobs in a pass. The entries are divided among them by name."""
-ENTRIES_AT_MOST = 100_000
+ENTRIES_MAX = 100_000
 """The limit for one pass. The next pass handles the remaining entries."""
 _log = logging.getLogger("objstore.container.reconciler")
 
 
-class QueueRemover(Protocol):
+class MisplacedQueue(Protocol):
     """The part of QueueRows (peers/queue_rows.py) that the reconciler uses."""
 
     def remove(self, account: str, container: str, rows: Sequence[Removal], *, one_by_one: bool = False) -> bool: ...
 
 
 @dataclass(frozen=True, slots=True)
-class ReconcileJob(Job):
+class ReconcileJob(PassJob):
     slice: int
 
 
@@ -108,7 +108,7 @@ class ContainerReconciler:
         self,
         settings: ContainerReconcilerSettings,
         client: InternalClient,
-        queue: QueueRemover,
+        queue: MisplacedQueue,
         policy_of_container: Callable[[str, str], int | None],
         rank: Callable[[str], int],
         clock: Clock,
@@ -119,10 +119,10 @@ class ContainerReconciler:
         self._policy_of_container = policy_of_container
         self._rank = rank
         self._clock = clock
-        self._entries: list[Entry] | None = None
+        self._entries: list[MisplacedEntry] | None = None
         self._listing = green.Semaphore(1)
 
-    def jobs(self, scope: Scope) -> Iterator[ReconcileJob]:
+    def jobs(self, scope: PassScope) -> Iterator[ReconcileJob]:
         self._entries = None
         for number in range(SLICES):
             yield ReconcileJob(f"{QUEUE_ACCOUNT}/{number}", "", number)
@@ -139,7 +139,7 @@ class ContainerReconciler:
 
     # The queue
 
-    def _found(self, counts: Counter[str]) -> list[Entry]:
+    def _found(self, counts: Counter[str]) -> list[MisplacedEntry]:
         """Returns all entries of the queue, which is listed once per pass."""
         with self._listing:
             if self._entries is None:
@@ -151,7 +151,7 @@ class ContainerReconciler:
                     counts[FAILURES] += 1
             return self._entries
 
-    def _find(self, found: list[Entry], counts: Counter[str]) -> None:
+    def _find(self, found: list[MisplacedEntry], counts: Counter[str]) -> None:
         """Appends the entries of the queue to `found`. Raises ListingFailed."""
         pages = self._client.pages(f"/v1/{QUEUE_ACCOUNT}")
         listed = {str(row.get("name", "")) for page in pages for row in page.rows}
@@ -167,7 +167,7 @@ class ContainerReconciler:
                         )
                     else:
                         found.append(entry)
-                if len(found) >= ENTRIES_AT_MOST:
+                if len(found) >= ENTRIES_MAX:
                     return
             if queue in listed and len(found) == before:
                 self._drop_if_past(queue)
@@ -180,7 +180,7 @@ class ContainerReconciler:
         if int(queue) < self._clock.now().seconds - self._settings.reclaim_age:
             self._client.request("DELETE", f"/v1/{QUEUE_ACCOUNT}/{queue}").discard()
 
-    def _is_mine(self, entry: Entry) -> bool:
+    def _is_mine(self, entry: MisplacedEntry) -> bool:
         settings = self._settings
         if settings.processes:
             return belongs(entry.queue, entry.name, settings.process, settings.processes)
@@ -188,21 +188,21 @@ class ContainerReconciler:
 
     # One entry
 
-    def _reconcile(self, entry: Entry, counts: Counter[str]) -> None:
+    def _reconcile(self, entry: MisplacedEntry, counts: Counter[str]) -> None:
         index = self._policy_of_container(entry.account, entry.container)
         if index is None:
             counts["undecided"] += 1
             return
         if index == entry.policy_index:
-            step = Step.POP
+            step = ReconcileStep.POP
         elif entry.is_delete:
             step = self._repeat_delete(entry, index)
         else:
             step = self._move_object(entry, index)
         counts[step.value] += 1
-        if step in (Step.FAIL, Step.LATER):
+        if step in (ReconcileStep.FAIL, ReconcileStep.LATER):
             return
-        if step is Step.DROP:
+        if step is ReconcileStep.DROP:
             _log.warning(
                 "name=%r policy=%d: the object was not found within reclaim_age; its entry is dropped",
                 entry.path,
@@ -211,29 +211,29 @@ class ContainerReconciler:
         if not self._queue.remove(QUEUE_ACCOUNT, entry.queue, [Removal(entry.name, entry.pop_at)]):
             counts[FAILURES] += 1
 
-    def _repeat_delete(self, entry: Entry, index: int) -> Step:
+    def _repeat_delete(self, entry: MisplacedEntry, index: int) -> ReconcileStep:
         """Repeats in the right policy a DELETE that was sent to the wrong one."""
         is_done = self._tombstone(entry.path, index, later(entry.at, TOMBSTONE_OFFSET))
-        return Step.DELETE_OLD if is_done else Step.FAIL
+        return ReconcileStep.DELETE_OLD if is_done else ReconcileStep.FAIL
 
-    def _move_object(self, entry: Entry, index: int) -> Step:
+    def _move_object(self, entry: MisplacedEntry, index: int) -> ReconcileStep:
         """Moves an object that was written to the wrong policy."""
         response = self._request_newest("HEAD", entry.path, index)
         response.discard()
-        right = Copy.of(response.status, response.headers)
+        right = PolicyCopy.of(response.status, response.headers)
         source = self._request_newest("GET", entry.path, entry.policy_index)
         try:
-            wrong = Copy.of(source.status, source.headers)
+            wrong = PolicyCopy.of(source.status, source.headers)
             step = step_for(entry, right, wrong, self._age_s(entry), self._settings.reclaim_age)
-            if step is Step.MOVE and not self._copy(entry.path, index, source, wrong.timestamp):
-                return Step.FAIL
+            if step is ReconcileStep.MOVE and not self._copy(entry.path, index, source, wrong.timestamp):
+                return ReconcileStep.FAIL
         finally:
             source.close()
-        if step in (Step.MOVE, Step.DELETE_OLD):
+        if step in (ReconcileStep.MOVE, ReconcileStep.DELETE_OLD):
             newest = max(entry.at, wrong.timestamp) if wrong.is_there else entry.at
             if not self._tombstone(entry.path, entry.policy_index, later(newest, TOMBSTONE_OFFSET)):
-                return Step.FAIL
-        if step is Step.MOVE:
+                return ReconcileStep.FAIL
+        if step is ReconcileStep.MOVE:
             _log.info("name=%r from=%d to=%d: moved", entry.path, entry.policy_index, index)
         return step
 
@@ -267,12 +267,12 @@ class ContainerReconciler:
         }
         return self._client.request(method, path, headers=headers)
 
-    def _age_s(self, entry: Entry) -> float:
+    def _age_s(self, entry: MisplacedEntry) -> float:
         return self._clock.now().seconds - entry.recorded_at.seconds
 
 
 @reads(ContainerReconcilerSettings)
-def factory(surroundings: Surroundings[ContainerReconcilerSettings]) -> ContainerReconciler:
+def factory(surroundings: DaemonContext[ContainerReconcilerSettings]) -> ContainerReconciler:
     """Creates the pass. Raises ConfigError."""
     settings, cluster, clock = surroundings.settings, surroundings.cluster, surroundings.clock
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
@@ -282,5 +282,5 @@ def factory(surroundings: Surroundings[ContainerReconcilerSettings]) -> Containe
     calls = direct_client()
     policies = ContainerPolicies(calls, lambda: ring.current, cluster.secrets, clock)
     queue = QueueRows(calls, lambda: ring.current, cluster.secrets)
-    shares = Shares(lambda: ring.current, surroundings.address, clock.monotonic)
+    shares = NodeShares(lambda: ring.current, surroundings.address, clock.monotonic)
     return ContainerReconciler(settings, client, queue, policies.of, shares.rank, clock)

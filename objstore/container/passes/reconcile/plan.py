@@ -32,7 +32,7 @@ _NOT_MOVED = frozenset({
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class MisplacedEntry:
     """One entry of the queue.
 
     queue: The queue container that holds the entry.
@@ -60,7 +60,7 @@ class Entry:
         return later(self.recorded_at, POP_OFFSET)
 
 
-def entry_of(queue: str, row: Mapping[str, object]) -> Entry | None:
+def entry_of(queue: str, row: Mapping[str, object]) -> MisplacedEntry | None:
     """Parses a row of a JSON listing. Returns None if the row is not an entry."""
     name, etag, kind = str(row.get("name", "")), str(row.get("hash", "")), str(row.get("content_type", ""))
     index, colon, path = name.partition(":")
@@ -75,7 +75,7 @@ def entry_of(queue: str, row: Mapping[str, object]) -> Entry | None:
     except ValueError:
         return None
     _, account, container, obj = parts
-    return Entry(queue, name, int(index), account, container, obj, at, recorded_at, kind == DELETE_TYPE)
+    return MisplacedEntry(queue, name, int(index), account, container, obj, at, recorded_at, kind == DELETE_TYPE)
 
 
 def queue_container(at: Timestamp) -> str:
@@ -119,7 +119,7 @@ def policy_of(claims: Iterable[int | None]) -> int | None:
     return known[0] if 2 * len(known) > len(reported) and len(set(known)) == 1 else None
 
 
-class Step(Enum):
+class ReconcileStep(Enum):
     """The next step for a misplaced object."""
 
     MOVE = "moved"
@@ -134,14 +134,14 @@ class Step(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Copy:
+class PolicyCopy:
     """The state of an object in one policy. `timestamp` is that of the object or its tombstone, or ZERO if unknown."""
 
     status: int
     timestamp: Timestamp = ZERO
 
     @classmethod
-    def of(cls, status: int, headers: Mapping[str, str]) -> Copy:
+    def of(cls, status: int, headers: Mapping[str, str]) -> PolicyCopy:
         try:
             return cls(status, Timestamp.parse(headers.get(CHANGED, "") or ZERO.internal))
         except InvalidTimestamp:
@@ -152,28 +152,30 @@ class Copy:
         return is_success(self.status)
 
     @property
-    def is_an_answer(self) -> bool:
+    def is_conclusive(self) -> bool:
         return self.is_there or self.status == HTTPStatus.NOT_FOUND
 
 
-def step_for(entry: Entry, right: Copy, wrong: Copy, age_s: float, reclaim_age_s: float) -> Step:
+def step_for(
+    entry: MisplacedEntry, right: PolicyCopy, wrong: PolicyCopy, age_s: float, reclaim_age_s: float
+) -> ReconcileStep:
     """Decides the next step for a write that went to the wrong policy.
 
     right, wrong: The state of the newest replica in each policy.
     """
-    if not (right.is_an_answer and wrong.is_an_answer):
-        return Step.FAIL
+    if not (right.is_conclusive and wrong.is_conclusive):
+        return ReconcileStep.FAIL
     # A moved object keeps the ticks of the original.
     if wrong.is_there:
         if right.timestamp.ticks > wrong.timestamp.ticks:
-            return Step.DELETE_OLD
+            return ReconcileStep.DELETE_OLD
         if wrong.timestamp < entry.at:
             return _missing(age_s, reclaim_age_s)  # This copy is older. The current one may be on a node that is down.
-        return Step.MOVE
+        return ReconcileStep.MOVE
     if right.timestamp.ticks >= entry.at.ticks:
-        return Step.DELETE_OLD  # It was moved or overwritten. A replica that is down needs the tombstone.
+        return ReconcileStep.DELETE_OLD  # It was moved or overwritten. A replica that is down needs the tombstone.
     if wrong.timestamp >= entry.at:
-        return Step.POP  # It was deleted in the wrong policy, and that DELETE has its own entry.
+        return ReconcileStep.POP  # It was deleted in the wrong policy, and that DELETE has its own entry.
     return _missing(age_s, reclaim_age_s)
 
 
@@ -184,8 +186,8 @@ def moved_headers(headers: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _missing(age_s: float, reclaim_age_s: float) -> Step:
-    return Step.DROP if age_s > reclaim_age_s else Step.LATER
+def _missing(age_s: float, reclaim_age_s: float) -> ReconcileStep:
+    return ReconcileStep.DROP if age_s > reclaim_age_s else ReconcileStep.LATER
 
 
 def _listed_at(text: str) -> Timestamp:

@@ -25,18 +25,18 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from objstore.container.passes.sync.peer import Said, Verdict
-from objstore.container.passes.sync.progress import Progress
+from objstore.container.passes.sync.peer import RowSyncResult, RowSyncStatus
+from objstore.container.passes.sync.progress import ContainerSyncProgress
 from objstore.daemon.pass_ import FAILURES
 from objstore.db.container.broker import ContainerBroker
-from objstore.db.container.sync_rows import SyncRow, SyncState, raise_points, rows_after
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.db.container.sync_rows import ContainerSyncState, SyncRow, raise_points, rows_after
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 BATCH = 64
 """The number of rows between two checks of the clock, and between two updates of the sync points."""
-FAILED_AT_MOST = 100
+FAILED_ROWS_MAX = 100
 """The number of individually failed rows that ends a step."""
-AWAY_AT_MOST = 3
+UNAVAILABLE_ROWS_MAX = 3
 """The number of rows, without a success between them, for which the remote cluster may be unreachable or refuse.
 
 The step then ends. Rows that are already in flight still complete.
@@ -46,7 +46,7 @@ _log = logging.getLogger("objstore.container-sync")
 
 
 @dataclass(frozen=True, slots=True)
-class Share:
+class SyncShare:
     """This replica's index among the container's primaries, and the number of primaries."""
 
     index: int
@@ -58,7 +58,7 @@ class Share:
 
 
 @dataclass(slots=True)
-class ContainerTurn:
+class ContainerSyncRun:
     """The work on one container in one pass.
 
     bring: Syncs one row.
@@ -67,14 +67,14 @@ class ContainerTurn:
     """
 
     broker: ContainerBroker
-    state: SyncState
-    share: Share
-    progress: Progress
-    bring: Callable[[SyncRow], Said]
+    state: ContainerSyncState
+    share: SyncShare
+    progress: ContainerSyncProgress
+    bring: Callable[[SyncRow], RowSyncResult]
     concurrency: int
     has_time: Callable[[int], bool]
     counts: Counter[str] = field(default_factory=Counter)
-    ended_by: Said | None = None
+    ended_by: RowSyncResult | None = None
     """The result that ended the most recent step early, if the remote cluster was the cause."""
     _tried: int = field(init=False, default=-1)
     _done: int = field(init=False, default=-1)
@@ -148,29 +148,29 @@ class ContainerTurn:
         untried = []
         for is_manifest in (False, True):
             batch = [row for row in rows if row.is_manifest == is_manifest]
-            for row, result in zip(batch, several(self.concurrency, self._sync_row, batch), strict=True):
+            for row, result in zip(batch, bounded_map(self.concurrency, self._sync_row, batch), strict=True):
                 if result is None:
                     untried.append(row.row_id)
                 else:
                     self._count(row, result)
         return untried
 
-    def _sync_row(self, row: SyncRow) -> Said | None:
+    def _sync_row(self, row: SyncRow) -> RowSyncResult | None:
         if not self._may_continue():
             return None
         result = self.bring(row)
-        if result.verdict is Verdict.DONE:
+        if result.verdict is RowSyncStatus.DONE:
             self._unavailable = 0
-        elif result.verdict is Verdict.FAILED:
+        elif result.verdict is RowSyncStatus.FAILED:
             self._failed += 1
         else:
             self._unavailable += 1
-            if self._unavailable >= AWAY_AT_MOST:
+            if self._unavailable >= UNAVAILABLE_ROWS_MAX:
                 self.ended_by = result
         return result
 
-    def _count(self, row: SyncRow, result: Said) -> None:
-        if result.verdict is Verdict.DONE:
+    def _count(self, row: SyncRow, result: RowSyncResult) -> None:
+        if result.verdict is RowSyncStatus.DONE:
             self.progress.confirmed.add(row.row_id)
             self.counts["deletes" if row.is_deleted else "confirmed" if result.is_known else "puts"] += 1
             return
@@ -181,7 +181,7 @@ class ContainerTurn:
             )
 
     def _may_continue(self) -> bool:
-        return self.ended_by is None and self._failed < FAILED_AT_MOST
+        return self.ended_by is None and self._failed < FAILED_ROWS_MAX
 
     def _rows(self, after: int, through: int | None) -> list[SyncRow]:
         return self.broker.database.read(lambda connection: rows_after(connection, after, through, BATCH))

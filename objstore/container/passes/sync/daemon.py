@@ -17,24 +17,24 @@ from dataclasses import dataclass, field
 
 from objstore.config.settings import reads
 from objstore.config.sync_realms import LiveRealms
-from objstore.container.passes.sync.container import ContainerTurn, Share
-from objstore.container.passes.sync.peer import Peer, Verdict
-from objstore.container.passes.sync.progress import Memory
+from objstore.container.passes.sync.container import ContainerSyncRun, SyncShare
+from objstore.container.passes.sync.peer import RemoteCluster, RowSyncStatus
+from objstore.container.passes.sync.progress import SyncProgressCache
 from objstore.container.passes.sync.row import RowSync
-from objstore.container.passes.sync.settings import ContainerSyncSettings
-from objstore.container.passes.sync.target import Target
+from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
+from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import BadRequest, DeviceUnavailable, DomainError, NotFound
 from objstore.core.hashing import HashSecrets
 from objstore.core.sync_realms import Realms
-from objstore.daemon.context import Surroundings
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
-from objstore.db.connection import IDLE_CONNECTIONS_OF_A_WALK
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
 from objstore.db.container.broker import KIND, UNSHARDED, ContainerBroker
 from objstore.db.container.sync_links import linked
-from objstore.db.container.sync_rows import SyncState, sync_state
+from objstore.db.container.sync_rows import ContainerSyncState, sync_state
 from objstore.db.database import Database, Databases
 from objstore.db.location import Location
-from objstore.http.client.external import Outgoing
+from objstore.http.client.external import ServiceClient
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.ring.local import local_devices
 from objstore.ring.model import Ring
@@ -52,60 +52,60 @@ _log = logging.getLogger("objstore.container-sync")
 
 
 @dataclass(frozen=True, slots=True)
-class SyncContainer(Job):
+class SyncContainer(PassJob):
     location: Location
 
 
 @dataclass(frozen=True, slots=True)
-class CannotRead(Job):
+class UnreadableSyncLinksJob(PassJob):
     reason: str
 
 
-SyncJob = SyncContainer | CannotRead
-ShareOf = Callable[[str, str], Share | None]
+SyncJob = SyncContainer | UnreadableSyncLinksJob
+ShareOf = Callable[[str, str], SyncShare | None]
 """Returns the share of a drive in a partition, or None if the drive is a handoff."""
 
 
 @dataclass(slots=True)
-class ContainerSync:
+class ContainerSyncDaemon:
     """The Pass of objstore-container-sync.
 
     realms: Returns the current realms.
     client: The pipeline that reads local objects.
     """
 
-    settings: ContainerSyncSettings
+    settings: ContainerSyncDaemonSettings
     devices: Devices
     databases: Databases
     secrets: HashSecrets
     realms: Callable[[], Realms]
     share_of: ShareOf
-    peer: Peer
+    peer: RemoteCluster
     client: InternalClient
     clock: Clock
-    memory: Memory = field(default_factory=Memory)
+    memory: SyncProgressCache = field(default_factory=SyncProgressCache)
     name: str = "container-sync"
     _suppressed_until: dict[str, float] = field(default_factory=dict, init=False)
 
     # Finding jobs
 
-    def jobs(self, scope: Scope) -> Iterator[SyncJob]:
+    def jobs(self, scope: PassScope) -> Iterator[SyncJob]:
         for device in self.devices.all_names():
             if scope.has_device(device):
                 yield from self._jobs_of(device, scope)
 
-    def _jobs_of(self, device: str, scope: Scope) -> Iterator[SyncJob]:
+    def _jobs_of(self, device: str, scope: PassScope) -> Iterator[SyncJob]:
         try:
             for location in linked(self.devices.path(device)):
                 if location.partition.isdigit() and scope.has_partition(int(location.partition)):
                     yield SyncContainer(f"{device}/{location.partition}/{location.hash}", device, location)
         except (OSError, DeviceUnavailable) as error:
-            yield CannotRead(f"{device}/sync_containers", device, str(error))
+            yield UnreadableSyncLinksJob(f"{device}/sync_containers", device, str(error))
 
     # Running jobs
 
     def run(self, job: SyncJob) -> Counts:
-        if isinstance(job, CannotRead):
+        if isinstance(job, UnreadableSyncLinksJob):
             _log.error("device=%s error=%r: the drive's synced containers cannot be listed", job.device, job.reason)
             return {FAILURES: 1}
         try:
@@ -123,11 +123,11 @@ class ContainerSync:
         try:
             found = broker.state()
         except NotFound:
-            broker.settle_sync_link()
+            broker.update_sync_link()
             return {"no_container": 1}
         state = sync_state(found.info)
         if state is None:
-            broker.settle_sync_link()
+            broker.update_sync_link()
             return {"not_synced": 1}
         if self.secrets.hash_path(found.info.account, found.info.container) != job.location.hash:
             _log.error("container=%s name=%r: the database's path does not match its name", job.key, found.info.path)
@@ -139,18 +139,20 @@ class ContainerSync:
             _log.warning("container=%r state=%s: sharded containers are not synced", found.info.path, found.sharding)
             return {"sharded": 1}
         try:
-            target = Target.of(state.target, state.key, self.realms(), self.settings.allowed_sync_hosts)
+            target = SyncTarget.of(state.target, state.key, self.realms(), self.settings.allowed_sync_hosts)
         except BadRequest as error:
             _log.warning("container=%r reason=%r: cannot be synced", found.info.path, error.reason)
             return {FAILURES: 1}
         return self._sync_rows(broker, state, share, target)
 
-    def _sync_rows(self, broker: ContainerBroker, state: SyncState, share: Share, target: Target) -> Counts:
+    def _sync_rows(
+        self, broker: ContainerBroker, state: ContainerSyncState, share: SyncShare, target: SyncTarget
+    ) -> Counts:
         began = self.clock.monotonic()
         if self._suppressed_until.get(target.root, began) > began:
             return {"suppressed": 1}
         limits_s = {1: self.settings.container_time / 2, 2: self.settings.container_time}
-        sync_run = ContainerTurn(
+        sync_run = ContainerSyncRun(
             broker,
             state,
             share,
@@ -164,7 +166,7 @@ class ContainerSync:
             _log.warning(
                 "container=%r target=%s reason=%r: sync postponed", state.info.path, target.url, sync_run.ended_by.why
             )
-            if sync_run.ended_by.verdict is Verdict.AWAY:
+            if sync_run.ended_by.verdict is RowSyncStatus.AWAY:
                 self._suppress(target.root)
         return {"synced": 1, **counts}
 
@@ -174,17 +176,17 @@ class ContainerSync:
         self._suppressed_until[root] = now + min(_SUPPRESSION_S, self.settings.interval)
 
 
-@reads(ContainerSyncSettings)
-def factory(surroundings: Surroundings[ContainerSyncSettings]) -> ContainerSync:
+@reads(ContainerSyncDaemonSettings)
+def factory(surroundings: DaemonContext[ContainerSyncDaemonSettings]) -> ContainerSyncDaemon:
     """Creates the pass. Raises ConfigError."""
     settings, cluster = surroundings.settings, surroundings.cluster
-    databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_OF_A_WALK)
+    databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_PER_PASS)
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     ip, port = surroundings.address
     addresses = local_addresses(ip)
     realms = LiveRealms(cluster.swift_dir)
     clients = [
-        Outgoing(
+        ServiceClient(
             trust=settings.trust,
             proxy=proxy,
             connect_timeout_s=settings.conn_timeout,
@@ -192,20 +194,20 @@ def factory(surroundings: Surroundings[ContainerSyncSettings]) -> ContainerSync:
         )
         for proxy in settings.sync_proxy or (None,)
     ]
-    return ContainerSync(
+    return ContainerSyncDaemon(
         settings,
         surroundings.devices,
         databases,
         cluster.secrets,
         lambda: realms.current,
         lambda device, partition: share_in(ring.current, addresses, port, device, partition),
-        Peer(clients),
+        RemoteCluster(clients),
         InternalClient(surroundings.pipeline(settings.internal_client_conf_path, _FILTERS), "objstore container-sync"),
         surroundings.clock,
     )
 
 
-def share_in(ring: Ring, addresses: Collection[str], port: int, device: str, partition: str) -> Share | None:
+def share_in(ring: Ring, addresses: Collection[str], port: int, device: str, partition: str) -> SyncShare | None:
     """Returns a local drive's position among the primaries of a partition, or None if it is not a primary."""
     here = local_devices(ring, addresses, port).get(device)
     number = int(partition)
@@ -214,5 +216,5 @@ def share_in(ring: Ring, addresses: Collection[str], port: int, device: str, par
     nodes = ring.primaries(number)
     for index, node in enumerate(nodes):
         if node.id == here.id:
-            return Share(index, len(nodes))
+            return SyncShare(index, len(nodes))
     return None

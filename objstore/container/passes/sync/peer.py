@@ -14,11 +14,11 @@ from enum import Enum
 from itertools import cycle
 from typing import Protocol
 
-from objstore.container.passes.sync.target import Target
+from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
 from objstore.http.client.api import PeerError
-from objstore.http.client.external import Headers, OpenAnswer, ServiceError
+from objstore.http.client.external import Headers, ServiceError, StreamedServiceResponse
 from objstore.http.status import HTTPStatus, is_success
 
 _RESPONSE_BYTES = 65536
@@ -26,7 +26,7 @@ _LINK_ITSELF = "?symlink=get"
 """Requests a symlink itself instead of its target."""
 
 
-class Verdict(Enum):
+class RowSyncStatus(Enum):
     DONE = "done"
     FAILED = "failed"
     """This row failed, locally or in the remote cluster. Other rows may succeed."""
@@ -37,27 +37,27 @@ class Verdict(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class RowSyncResult:
     """The result of syncing one row.
 
     why: The reason for a failure, for the log. It is empty if the row is done.
     is_known: The row is done although nothing was sent.
     """
 
-    verdict: Verdict
+    verdict: RowSyncStatus
     why: str = ""
     is_known: bool = False
 
 
-DONE = Said(Verdict.DONE)
-KNOWN = Said(Verdict.DONE, is_known=True)
+DONE = RowSyncResult(RowSyncStatus.DONE)
+KNOWN = RowSyncResult(RowSyncStatus.DONE, is_known=True)
 
 
 class SourceBroken(Exception):
     """The local object could not be read to its end."""
 
 
-class Client(Protocol):
+class SyncHttpClient(Protocol):
     """The part of the HTTP client in http/client/external.py that container sync uses."""
 
     def open(
@@ -67,20 +67,20 @@ class Client(Protocol):
         headers: Headers = (),
         body: bytes | Iterable[bytes] = b"",
         length: int | None = None,
-    ) -> OpenAnswer: ...
+    ) -> StreamedServiceResponse: ...
 
 
-class Peer:
+class RemoteCluster:
     """A client of remote clusters. `clients` has one HTTP client for each route, and requests use them in rotation."""
 
-    def __init__(self, clients: Sequence[Client]) -> None:
+    def __init__(self, clients: Sequence[SyncHttpClient]) -> None:
         assert clients
-        self._clients: Iterator[Client] = cycle(clients)
+        self._clients: Iterator[SyncHttpClient] = cycle(clients)
 
-    def newest(self, target: Target, name: str, at: Timestamp) -> Timestamp | Said:
+    def newest(self, target: SyncTarget, name: str, at: Timestamp) -> Timestamp | RowSyncResult:
         """Returns the timestamp of the remote object, ZERO if there is none, or a RowSyncResult if the query failed."""
         response = self._request("HEAD", target, name, at, query=_LINK_ITSELF)
-        if isinstance(response, Said):
+        if isinstance(response, RowSyncResult):
             return response
         status, headers = response
         if status == HTTPStatus.NOT_FOUND:
@@ -94,28 +94,28 @@ class Peer:
 
     def put(
         self,
-        target: Target,
+        target: SyncTarget,
         name: str,
         at: Timestamp,
         headers: Mapping[str, str],
         body: Iterable[bytes],
         length: int,
         query: str = "",
-    ) -> Said:
+    ) -> RowSyncResult:
         """Uploads an object. `headers` are WSGI strings. If reading the body raises an error, the row has failed."""
         response = self._request("PUT", target, name, at, list(headers.items()), body, length, query)
-        if isinstance(response, Said):
+        if isinstance(response, RowSyncResult):
             return response
         status = response[0]
         if status == HTTPStatus.CONFLICT:
             return DONE  # The remote cluster has a newer version.
         if status == HTTPStatus.NOT_FOUND:
-            return Said(Verdict.REFUSED, "PUT returned 404: there is no such container")
+            return RowSyncResult(RowSyncStatus.REFUSED, "PUT returned 404: there is no such container")
         return DONE if is_success(status) else _failure("PUT", status)
 
-    def delete(self, target: Target, name: str, at: Timestamp) -> Said:
+    def delete(self, target: SyncTarget, name: str, at: Timestamp) -> RowSyncResult:
         response = self._request("DELETE", target, name, at)
-        if isinstance(response, Said):
+        if isinstance(response, RowSyncResult):
             return response
         status = response[0]
         # 404 means that there was no object, and the tombstone rejects older writes. 409 means that a newer version
@@ -127,14 +127,14 @@ class Peer:
     def _request(
         self,
         method: str,
-        target: Target,
+        target: SyncTarget,
         name: str,
         at: Timestamp,
         headers: Sequence[tuple[str, str]] = (),
         body: bytes | Iterable[bytes] = b"",
         length: int | None = None,
         query: str = "",
-    ) -> tuple[int, Mapping[str, str]] | Said:
+    ) -> tuple[int, Mapping[str, str]] | RowSyncResult:
         path = target.object_path(name)
         if not isinstance(body, bytes):
             body = _local_body(body)
@@ -146,9 +146,9 @@ class Peer:
                 response.read_all(_RESPONSE_BYTES)
                 return response.status, response.headers
         except ServiceError as error:
-            return Said(Verdict.AWAY, str(error))
+            return RowSyncResult(RowSyncStatus.AWAY, str(error))
         except (SourceBroken, ValueError) as error:
-            return Said(Verdict.FAILED, f"{method}: reading the local object failed: {error}")
+            return RowSyncResult(RowSyncStatus.FAILED, f"{method}: reading the local object failed: {error}")
 
 
 def _local_body(body: Iterable[bytes]) -> Iterator[bytes]:
@@ -160,10 +160,10 @@ def _local_body(body: Iterable[bytes]) -> Iterator[bytes]:
         raise SourceBroken(str(error)) from error
 
 
-def _failure(method: str, status: int) -> Said:
+def _failure(method: str, status: int) -> RowSyncResult:
     reason = f"{method} returned {status}"
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
-        return Said(
-            Verdict.REFUSED, f"{reason}: check that the container's key and the realm's key match on both sides"
+        return RowSyncResult(
+            RowSyncStatus.REFUSED, f"{reason}: check that the container's key and the realm's key match on both sides"
         )
-    return Said(Verdict.FAILED, reason)
+    return RowSyncResult(RowSyncStatus.FAILED, reason)

@@ -13,7 +13,7 @@ REMEMBERED_MAX = 200_000
 """The number of rows for all containers together. Above this limit the whole cache is cleared."""
 
 
-class Progress:
+class ContainerSyncProgress:
     """The progress of one container since its target was set. Setting the same target again may require a full resync.
 
     resume: The ROWID after which the next pass retries rows.
@@ -38,17 +38,17 @@ class Progress:
         self.confirmed = {row_id for row_id in self.confirmed if row_id > done}
 
 
-class Memory:
+class SyncProgressCache:
     """The progress of containers, by database id."""
 
     def __init__(self, most: int = REMEMBERED_MAX) -> None:
         self._most = most
-        self._known: dict[str, Progress] = {}
+        self._known: dict[str, ContainerSyncProgress] = {}
 
-    def of(self, database_id: str, since: str) -> Progress:
+    def of(self, database_id: str, since: str) -> ContainerSyncProgress:
         known = self._known.get(database_id)
         if known is None or known.since != since:
-            known = self._known[database_id] = Progress(since)
+            known = self._known[database_id] = ContainerSyncProgress(since)
         return known
 
     def tidy(self) -> None:

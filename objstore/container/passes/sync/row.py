@@ -16,14 +16,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Set
 from urllib.parse import unquote
 
-from objstore.container.passes.sync.peer import KNOWN, Peer, Said, Verdict
-from objstore.container.passes.sync.target import Target
+from objstore.container.passes.sync.peer import KNOWN, RemoteCluster, RowSyncResult, RowSyncStatus
+from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import DomainError, InvalidTimestamp
-from objstore.core.http.headers import OF_AN_ANSWER
+from objstore.core.http.headers import RESPONSE_HEADERS
 from objstore.core.names import RESERVED
 from objstore.core.timestamp import Timestamp, decode
 from objstore.core.uploads import UPLOAD_ID, is_id
-from objstore.db.container.broker import ContainerInfo
+from objstore.db.container.broker import ContainerStat
 from objstore.db.container.sync_rows import SyncRow
 from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
@@ -37,40 +37,40 @@ _FLAG = "x-static-large-object"
 _LINK = "x-symlink-target"
 _STILL_ENCRYPTED = ("x-object-sysmeta-crypto-", "x-object-transient-sysmeta-crypto-")
 _ENCRYPTED = "the object is encrypted: internal_client_conf_path must name a pipeline with keymaster and encryption"
-_NOT_SENT = OF_AN_ANSWER | {_FLAG}
+_NOT_SENT = RESPONSE_HEADERS | {_FLAG}
 _NOT_SENT_PREFIXES = ("x-backend-", "x-object-sysmeta-", "x-object-transient-sysmeta-", "x-container-", "x-account-")
 
 
 class RowSync:
     """Syncs the rows of one container. `client` is the pipeline that reads local objects."""
 
-    def __init__(self, client: InternalClient, peer: Peer, target: Target, info: ContainerInfo) -> None:
+    def __init__(self, client: InternalClient, peer: RemoteCluster, target: SyncTarget, info: ContainerStat) -> None:
         self._client = client
         self._peer = peer
         self._target = target
         self._account = info.account
         self._root = f"/v1/{info.account}/{info.container}/"
 
-    def bring(self, row: SyncRow) -> Said:
+    def bring(self, row: SyncRow) -> RowSyncResult:
         """Syncs one row. Failures are returned, so an exception indicates a bug."""
         try:
             times = decode(row.created_at)
         except InvalidTimestamp as error:
-            return Said(Verdict.FAILED, f"the row cannot be read: {error}")
+            return RowSyncResult(RowSyncStatus.FAILED, f"the row cannot be read: {error}")
         at = _without_offset(max(times))
         if row.is_deleted:
             return self._peer.delete(self._target, row.name, at)
         remote = self._peer.newest(self._target, row.name, at)
-        if isinstance(remote, Said):
+        if isinstance(remote, RowSyncResult):
             return remote
         if remote >= at:
             return KNOWN
         try:
             return self._send(row, at)
         except (DomainError, PeerError) as error:
-            return Said(Verdict.FAILED, f"the local object cannot be read: {error}")
+            return RowSyncResult(RowSyncStatus.FAILED, f"the local object cannot be read: {error}")
 
-    def _send(self, row: SyncRow, at: Timestamp) -> Said:
+    def _send(self, row: SyncRow, at: Timestamp) -> RowSyncResult:
         path = self._root + row.name
         source = self._open(path)
         try:
@@ -78,7 +78,7 @@ class RowSync:
             if source.status == HTTPStatus.NOT_FOUND and newest is not None and newest >= at:
                 return KNOWN  # The object was deleted or has expired since.
             if source.is_success and (newest is None or newest < at):
-                return Said(Verdict.FAILED, "only an older copy is available locally")
+                return RowSyncResult(RowSyncStatus.FAILED, "only an older copy is available locally")
             version = _version_name(source.headers)
             if source.is_success and version is not None:
                 source.close()
@@ -86,15 +86,17 @@ class RowSync:
                 path = f"/v1/{self._account}/{version}"
                 source = self._open(path)
             if not source.is_success or newest is None:
-                return Said(Verdict.FAILED, f"the local GET returned {source.status}")
+                return RowSyncResult(RowSyncStatus.FAILED, f"the local GET returned {source.status}")
             if any(name.startswith(_STILL_ENCRYPTED) for name in source.headers):
-                return Said(Verdict.FAILED, _ENCRYPTED)
+                return RowSyncResult(RowSyncStatus.FAILED, _ENCRYPTED)
             is_manifest = source.headers.get(_FLAG, "").lower() == "true"
             if is_manifest and is_id(source.headers.get(UPLOAD_ID, "")):
                 source.close()
                 source = self._client.request("GET", path, headers={"X-Newest": "true"})
                 if not source.is_success or _newest(source.headers) != newest:
-                    return Said(Verdict.FAILED, f"the GET of the object's parts returned {source.status}")
+                    return RowSyncResult(
+                        RowSyncStatus.FAILED, f"the GET of the object's parts returned {source.status}"
+                    )
                 return self._put(row.name, newest, source, {"etag"})
             if is_manifest:
                 # The local ETag is that of the manifest's text, but the remote cluster would expect that of the
@@ -106,12 +108,12 @@ class RowSync:
 
     def _put(
         self, name: str, at: Timestamp, source: SubResponse, unsent: Set[str] = frozenset(), query: str = ""
-    ) -> Said:
+    ) -> RowSyncResult:
         """Uploads a local response. `unsent` names further headers that do not apply in the remote cluster."""
         headers = source.headers
         length = headers.get("content-length", "")
         if not (length.isascii() and length.isdigit()):
-            return Said(Verdict.FAILED, "the local GET returned no Content-Length")
+            return RowSyncResult(RowSyncStatus.FAILED, "the local GET returned no Content-Length")
         sent = {name: value for name, value in headers.items() if _is_sent(name) and name not in unsent}
         return self._peer.put(self._target, name, at, sent, source.body, int(length), query)
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, boolean, decimal, names, number, setting, text
+from objstore.config.settings import SettingType, boolean, decimal, names, number, setting, text
 from objstore.daemon.settings import DaemonSettings
-from objstore.http.client.external import Trust, proxy_address
+from objstore.http.client.external import ServiceTrust, proxy_address
 
 
 def _proxies(value: str) -> tuple[tuple[str, int], ...]:
@@ -14,7 +14,7 @@ def _proxies(value: str) -> tuple[tuple[str, int], ...]:
 
 
 @dataclass(frozen=True)
-class ContainerSyncSettings(DaemonSettings):
+class ContainerSyncDaemonSettings(DaemonSettings):
     """Copies the objects of containers with X-Container-Sync-To and -Key to containers in other clusters."""
 
     OF_NEW_CLUSTER = {"interval": "30"}
@@ -24,7 +24,7 @@ class ContainerSyncSettings(DaemonSettings):
     container_time: float = setting("60", decimal(0.1), "Maximum seconds that one pass spends on one container.")
     sync_proxy: tuple[tuple[str, int], ...] = setting(
         "",
-        Kind(_proxies, "forward proxies as http://host:port, separated by commas"),
+        SettingType(_proxies, "forward proxies as http://host:port, separated by commas"),
         "Forward proxies for requests to other clusters. Several proxies are used in rotation.",
     )
     allowed_sync_hosts: tuple[str, ...] = setting(
@@ -45,5 +45,5 @@ class ContainerSyncSettings(DaemonSettings):
     )
 
     @property
-    def trust(self) -> Trust:
-        return Trust(self.peer_ca_file or None, self.peer_insecure)
+    def trust(self) -> ServiceTrust:
+        return ServiceTrust(self.peer_ca_file or None, self.peer_insecure)

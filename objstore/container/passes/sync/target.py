@@ -18,7 +18,7 @@ from objstore.core.sync_realms import Realm, Realms, SignedMessage, signature
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class SyncTarget:
     """A container in a remote cluster.
 
     root: The scheme and host of the cluster.
@@ -32,7 +32,7 @@ class Target:
     user_key: str
 
     @classmethod
-    def of(cls, target: str, user_key: str, realms: Realms, allowed_hosts: Collection[str]) -> Target:
+    def of(cls, target: str, user_key: str, realms: Realms, allowed_hosts: Collection[str]) -> SyncTarget:
         """Parses a container's sync headers. Raises BadRequest if the target is not currently allowed."""
         parts = urlsplit(realms.address(target, allowed_hosts))
         is_by_realm = target.strip().startswith("//")

@@ -25,14 +25,14 @@ REMEMBERED_MAX = 100_000
 _TICK_NS = 1_000_000_000
 
 
-class Look(NamedTuple):
+class FileSignature(NamedTuple):
     """The inode, size and modification time of each of a database's files. `newest_ns` is the latest of these times."""
 
     files: tuple[tuple[int, int, int], ...]
     newest_ns: int
 
 
-def look(location: Location) -> Look | None:
+def file_signature(location: Location) -> FileSignature | None:
     """Returns the signature of a database, or None if it is missing or unreadable. Blocks; for native threads."""
     try:
         paths = location.files()
@@ -45,7 +45,7 @@ def look(location: Location) -> Look | None:
             pass
     except OSError:
         return None
-    return Look(
+    return FileSignature(
         tuple((each.st_ino, each.st_size, each.st_mtime_ns) for each in status),
         max(each.st_mtime_ns for each in status),
     )
@@ -61,7 +61,7 @@ class _Quiet(NamedTuple):
     directories: tuple[str, ...]
 
 
-class Seen:
+class DatabaseChangeTracker:
     """The signatures and due times of the databases that were found up to date.
 
     again_s: The time from a change until an up-to-date database first becomes due; 0 means never.
@@ -72,7 +72,7 @@ class Seen:
         self._limit = limit
         self._again_s = again_s
         self._clean_pass_ns = (settled_s - 1.0) * 1e9
-        self._signatures: dict[str, Look] = {}
+        self._signatures: dict[str, FileSignature] = {}
         self._due_s: dict[str, tuple[float, float]] = {}
         self._quiet: dict[str, _Quiet] = {}
 
@@ -91,10 +91,10 @@ class Seen:
         due_s = min((self._due_s[each][1] for each in directories if each in self._due_s), default=math.inf)
         self._quiet[partition_path] = _Quiet(stamp, now_s, due_s, directories)
 
-    def is_unchanged(self, location: Location, now: Look) -> bool:
+    def is_unchanged(self, location: Location, now: FileSignature) -> bool:
         return self._signatures.get(location.directory) == now
 
-    def was_settled(self, location: Location, now: Look) -> bool:
+    def predates_clean_pass(self, location: Location, now: FileSignature) -> bool:
         """Returns whether a database is new to this process, and has not changed since the last clean pass."""
         return location.directory not in self._signatures and now.newest_ns < self._clean_pass_ns
 
@@ -106,7 +106,7 @@ class Seen:
         noted_s, due_s = self._due_s.get(location.directory, (-math.inf, math.inf))
         return now_s >= due_s or now_s < noted_s
 
-    def remember(self, location: Location, before: Look, now_s: float, rank: int = 0) -> None:
+    def remember(self, location: Location, before: FileSignature, now_s: float, rank: int = 0) -> None:
         """Records that a database was up to date.
 
         before: Its signature from before the check.

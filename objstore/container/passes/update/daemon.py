@@ -23,11 +23,11 @@ from pathlib import Path
 
 from objstore.config.settings import reads
 from objstore.container.account_update import update_of
-from objstore.container.passes.update.change_tracker import Look, Seen, look
+from objstore.container.passes.update.change_tracker import DatabaseChangeTracker, FileSignature, file_signature
 from objstore.container.passes.update.settings import ContainerUpdaterSettings
 from objstore.container.report_state import (
     IN_DOUBT,
-    facts,
+    current_state,
     is_acknowledged_by_all,
     is_acknowledged_by_majority,
     is_in_doubt,
@@ -37,12 +37,12 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.core.errors import DeviceUnavailable, DomainError, NotFound
 from objstore.core.hashing import HashSecrets
 from objstore.daemon import recon
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.daemon.interleave import interleaved
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db import on_disk
-from objstore.db.connection import IDLE_CONNECTIONS_OF_A_WALK
-from objstore.db.container.broker import KIND, ContainerBroker, ContainerInfo
+from objstore.db.connection import IDLE_CONNECTIONS_PER_PASS
+from objstore.db.container.broker import KIND, ContainerBroker, ContainerStat
 from objstore.db.database import Database, Databases
 from objstore.db.location import CONTAINERS, Location
 from objstore.http.status import is_success
@@ -60,7 +60,7 @@ from objstore.wire.account_update import OVERRIDE_DELETED
 from objstore.wire.container_change import ABANDONED_S
 
 _log = logging.getLogger("objstore.container-updater")
-AGAIN_PER_PASS = 10
+REPEATS_PER_PASS = 10
 """The number of acknowledged reports that one pass repeats.
 
 If ten thousand containers were created in an hour, all of them become due in the next hours, and none is urgent.
@@ -70,7 +70,7 @@ _CLEAN_PASS_KEY = "container_updater_settled"
 
 
 @dataclass(frozen=True, slots=True)
-class ReportContainer(Job):
+class ReportContainer(PassJob):
     """A job that reports one container.
 
     before: The signature of the database's files when the job was created.
@@ -78,16 +78,16 @@ class ReportContainer(Job):
     """
 
     location: Location
-    before: Look
+    before: FileSignature
     is_again: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class CannotRead(Job):
+class UnreadableContainersJob(PassJob):
     reason: str
 
 
-UpdateJob = ReportContainer | CannotRead
+UpdateJob = ReportContainer | UnreadableContainersJob
 
 
 @dataclass(slots=True)
@@ -109,7 +109,7 @@ class ContainerUpdater:
     peers: AccountRows
     clock: Clock
     suppression_s: float = 60.0
-    seen: Seen = field(default_factory=Seen)
+    seen: DatabaseChangeTracker = field(default_factory=DatabaseChangeTracker)
     is_handoff: Callable[[str, int], bool] = lambda device, partition: False
     rank: Callable[[str, int], int] = lambda device, partition: 0
     name: str = "container-updater"
@@ -120,21 +120,21 @@ class ContainerUpdater:
 
     # Finding jobs
 
-    def jobs(self, scope: Scope) -> Iterator[UpdateJob]:
+    def jobs(self, scope: PassScope) -> Iterator[UpdateJob]:
         self._forget_suppressed()
-        self._repeats_left = AGAIN_PER_PASS
+        self._repeats_left = REPEATS_PER_PASS
         found: set[str] = set()
         names = [name for name in self.devices.all_names() if scope.has_device(name)]
         yield from interleaved(self._jobs_of(name, scope, found) for name in names)
         if scope.is_everything:
             self.seen.forget_others(found)
 
-    def _jobs_of(self, device: str, scope: Scope, found: set[str]) -> Iterator[UpdateJob]:
+    def _jobs_of(self, device: str, scope: PassScope, found: set[str]) -> Iterator[UpdateJob]:
         try:
             path = self.devices.path(device)
             partitions = [each for each in on_disk.partitions(path, CONTAINERS) if scope.has_partition(each)]
             now_s = self.clock.now().seconds
-            tokens = on_disk.stamps(path, CONTAINERS, partitions, now_s)
+            tokens = on_disk.change_tokens(path, CONTAINERS, partitions, now_s)
             for partition, token in zip(partitions, tokens, strict=True):
                 place = f"{path}/{CONTAINERS}/{partition}"
                 known = self.seen.quiet(place, token, now_s)
@@ -148,14 +148,14 @@ class ContainerUpdater:
                     if not jobs:
                         self.seen.note_quiet(place, token, now_s, tuple(each.directory for each in locations))
         except (OSError, DeviceUnavailable) as error:
-            yield CannotRead(f"{device}/{CONTAINERS}", device, str(error))
+            yield UnreadableContainersJob(f"{device}/{CONTAINERS}", device, str(error))
 
     def _job_of(self, device: str, location: Location) -> ReportContainer | None:
         """Returns the job for a database, or None if there is no database or no reason to open it."""
-        before = look(location)
+        before = file_signature(location)
         if before is None:
             return None
-        if self.seen.was_settled(location, before):
+        if self.seen.predates_clean_pass(location, before):
             self._remember(device, location, before, self.clock.now().seconds)
         is_again = self.seen.is_unchanged(location, before)
         if is_again:
@@ -167,7 +167,7 @@ class ContainerUpdater:
     # Running jobs
 
     def run(self, job: UpdateJob) -> Counts:
-        if isinstance(job, CannotRead):
+        if isinstance(job, UnreadableContainersJob):
             _log.error("device=%s error=%r: the drive's containers cannot be read", job.device, job.reason)
             return {FAILURES: 1}
         now_s = self.clock.now().seconds
@@ -212,13 +212,13 @@ class ContainerUpdater:
             if not is_acknowledged_by_majority(successes, replicas):
                 self._suppressed_until[info.account] = self.clock.monotonic() + self.suppression_s
             return {"asked": 1, FAILURES: 1}
-        broker.reported(*facts(info))
+        broker.reported(*current_state(info))
         return {"asked": 1, "success": 1}
 
-    def _remember(self, device: str, location: Location, before: Look, now_s: float) -> None:
+    def _remember(self, device: str, location: Location, before: FileSignature, now_s: float) -> None:
         self.seen.remember(location, before, now_s, self.rank(device, int(location.partition)))
 
-    def _report(self, info: ContainerInfo) -> tuple[int, int]:
+    def _report(self, info: ContainerStat) -> tuple[int, int]:
         """Sends the report. Returns the number of account replicas that acknowledged it, and the number of all."""
         ring = self.ring()
         partition = ring.partition(self.secrets.digest(info.account))
@@ -236,9 +236,9 @@ class ContainerUpdater:
 
 
 @reads(ContainerUpdaterSettings)
-def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUpdater:
+def factory(surroundings: DaemonContext[ContainerUpdaterSettings]) -> ContainerUpdater:
     settings, cluster = surroundings.settings, surroundings.cluster
-    databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_OF_A_WALK)
+    databases = Databases(KIND, _log, idle_connections=IDLE_CONNECTIONS_PER_PASS)
     ring = ReloadingRing(cluster.swift_dir / "account.ring.gz")
     calls = NodeClient(
         "container-updater", Timeouts(settings.conn_timeout, settings.node_timeout), unresponsive=UnresponsiveServers()
@@ -254,7 +254,9 @@ def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUp
         AccountRows(calls),
         surroundings.clock,
         settings.account_suppression_time,
-        seen=Seen(again_s=settings.tell_again_after, settled_s=_last_clean_pass_s(settings.recon_directory)),
+        seen=DatabaseChangeTracker(
+            again_s=settings.tell_again_after, settled_s=_last_clean_pass_s(settings.recon_directory)
+        ),
         is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
         rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),
         is_strong=cluster.is_strong,
@@ -264,7 +266,7 @@ def factory(surroundings: Surroundings[ContainerUpdaterSettings]) -> ContainerUp
 
 def _is_abandoned(location: Location, now_s: float) -> bool:
     """Returns whether a database has been unchanged for so long that none of its rows will be rolled back."""
-    found = look(location)
+    found = file_signature(location)
     return found is not None and abs(now_s - found.newest_ns / 1e9) >= ABANDONED_S
 
 

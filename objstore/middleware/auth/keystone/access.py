@@ -21,7 +21,7 @@ from objstore.authz.reasons import (
     CONTAINER_LIST,
     READS_ALL_ACCOUNTS,
     READS_PROJECT,
-    Ground,
+    AccessReason,
 )
 from objstore.authz.swift_acl import ContainerAcl
 from objstore.core.names import ClientPath
@@ -40,7 +40,7 @@ _WILDCARD = "*"
 _NONE: frozenset[str] = frozenset()
 
 
-class Access:
+class KeystoneAccess:
     def __init__(self, settings: KeystoneauthSettings) -> None:
         self._prefixes = ResellerPrefixes(settings.reseller_prefix)
         self._roles = {prefix: settings.roles(prefix) for prefix in settings.reseller_prefix}
@@ -67,7 +67,7 @@ class Access:
         """Returns None to allow the request, or a response that denies it. Sets OWNER."""
         return self._prefixes.authorize(request, self._grant_reason)
 
-    def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> Ground | None:
+    def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> AccessReason | None:
         assert path.account is not None
         environ, method = request.environ, request.method
         identity: Identity | None = environ.get(IDENTITY)
@@ -89,7 +89,7 @@ class Access:
         entries = self._entries(environ, path.account, identity, container_acl(environ))
         return (CONTAINER_LIST, entries) if entries else None
 
-    def _reason_from_roles(self, environ: Environ, method: str, prefix: str, identity: Identity) -> Ground | None:
+    def _reason_from_roles(self, environ: Environ, method: str, prefix: str, identity: Identity) -> AccessReason | None:
         """Returns the reason for which a user's roles allow a request in their own project's account, if any."""
         roles = self._roles[prefix]
         if not _has_service(environ, roles):

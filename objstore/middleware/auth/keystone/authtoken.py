@@ -14,18 +14,18 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from objstore.authz.identity import Identity, forget, tell
+from objstore.authz.identity import Identity, set_identity, strip_identity_headers
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import environ_key
-from objstore.http.client.external import Outgoing
+from objstore.http.client.external import ServiceClient
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, BEGAN_S, CACHE, REMOTE_USER, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import Response, page
 from objstore.middleware.auth.keystone.authtoken_settings import AuthtokenSettings
 from objstore.middleware.auth.keystone.cache import TokenCache
-from objstore.middleware.auth.keystone.service import Keystone, KeystoneAway
-from objstore.runtime.concurrency.single_flight import GivenUp, SingleFlight
+from objstore.middleware.auth.keystone.service import KeystoneClient, KeystoneUnavailable
+from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 
 _RETRY_AFTER_S = 5
 _TOKEN_KEYS = (environ_key("x-auth-token"), environ_key("x-storage-token"))
@@ -37,7 +37,7 @@ class Authtoken:
         self,
         app: WSGIApp,
         settings: AuthtokenSettings,
-        keystone: Keystone,
+        keystone: KeystoneClient,
         now: Callable[[], float] = time.time,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -52,13 +52,13 @@ class Authtoken:
         self._validations: SingleFlight[Identity | None] = SingleFlight()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        forget(environ)
+        strip_identity_headers(environ)
         if environ.get(AUTHORIZE_OVERRIDE) or environ.get(REMOTE_USER):
             # An earlier filter has already identified or authorized the client, so any token is ignored.
             return self._app(environ, start_response)
         try:
             refusal = self._identify(environ)
-        except (KeystoneAway, GivenUp):
+        except (KeystoneUnavailable, FlightAborted):
             refusal = page(
                 HTTPStatus.SERVICE_UNAVAILABLE,
                 "The token could not be validated because the identity service is unavailable. Try again later.",
@@ -86,9 +86,9 @@ class Authtoken:
                 "The token is missing, invalid or expired.",
                 {"www-authenticate": self._challenge},
             )
-        tell(environ, user)
+        set_identity(environ, user)
         if service_token:
-            tell(environ, service, is_service=True)
+            set_identity(environ, service, is_service=True)
         return None
 
     def _service(self, environ: Environ, token: str) -> Identity | None:
@@ -98,7 +98,7 @@ class Authtoken:
         return service
 
     def _identity_of(self, environ: Environ, token: str, *, allow_expired: bool = False) -> Identity | None:
-        """Returns the identity of a token, or None if it is invalid. Raises KeystoneUnavailable or GivenUp."""
+        """Returns the identity of a token, or None if it is invalid. Raises KeystoneUnavailable or FlightAborted."""
         identity = self._look_up(environ, token, allow_expired=allow_expired)
         if identity is None and BEGAN_S in environ:
             # This is a subrequest of a longer request, and the token may have expired since that was accepted.
@@ -137,12 +137,12 @@ class Authtoken:
 @reads(AuthtokenSettings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Authtoken]:
     settings = settings_for(AuthtokenSettings, global_conf, local_conf)
-    outgoing = Outgoing(
+    outgoing = ServiceClient(
         trust=settings.trust,
         connect_timeout_s=settings.http_connect_timeout,
         timeout_s=settings.http_request_timeout,
     )
-    keystone = Keystone(
+    keystone = KeystoneClient(
         outgoing,
         settings.auth_url,
         settings.credentials,

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Self
 
-from objstore.config.settings import Kind, Problem, boolean, choice, decimal, names, number, setting, text
-from objstore.http.client.external import Trust
+from objstore.config.settings import SettingProblem, SettingType, boolean, choice, decimal, names, number, setting, text
+from objstore.http.client.external import ServiceTrust
 from objstore.http.client.service_url import parse_url
 from objstore.middleware.auth.keystone.unused_settings import UnusedAuthtokenSettings
 
@@ -27,8 +27,8 @@ def _seconds(value: str) -> float:
     return 0.0 if value == "-1" else float(decimal(0).parse(value))
 
 
-_cache_time = Kind(_seconds, "a number, 0 or more")
-_service_url = Kind(_url, "http://host:port or https://host:port")
+_cache_time = SettingType(_seconds, "a number, 0 or more")
+_service_url = SettingType(_url, "http://host:port or https://host:port")
 
 
 @dataclass(frozen=True)
@@ -100,26 +100,30 @@ class AuthtokenSettings(UnusedAuthtokenSettings):
     @classmethod
     def from_pairs(
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
-    ) -> tuple[Self, list[Problem]]:
+    ) -> tuple[Self, list[SettingProblem]]:
         settings, problems = super().from_pairs(pairs, ignore=ignore)
         for key in ("auth_url", "password"):
             if not getattr(settings, key) and not any(problem.key == key for problem in problems):
-                problems.append(Problem(key, "", "a value, which is required to validate tokens"))
+                problems.append(SettingProblem(key, "", "a value, which is required to validate tokens"))
         if not (settings.credentials.username or settings.user_id):
             problems.append(
-                Problem("username", "", "the name of the service user that validates tokens, unless user_id is set")
+                SettingProblem(
+                    "username", "", "the name of the service user that validates tokens, unless user_id is set"
+                )
             )
         problems = [_hidden(problem) for problem in problems]
-        if not problems and settings.trust != Trust():
+        if not problems and settings.trust != ServiceTrust():
             try:
                 settings.trust.context()
             except ValueError as error:
-                problems.append(Problem("cafile", settings.cafile, "valid certificate and key files", str(error)))
+                problems.append(
+                    SettingProblem("cafile", settings.cafile, "valid certificate and key files", str(error))
+                )
         return settings, problems
 
     @property
-    def trust(self) -> Trust:
-        return Trust(self.cafile or None, self.insecure, self.certfile or None, self.keyfile or None)
+    def trust(self) -> ServiceTrust:
+        return ServiceTrust(self.cafile or None, self.insecure, self.certfile or None, self.keyfile or None)
 
     @property
     def cache_secret(self) -> str:
@@ -130,6 +134,6 @@ class AuthtokenSettings(UnusedAuthtokenSettings):
         return self.www_authenticate_uri or self.auth_uri or self.auth_url
 
 
-def _hidden(problem: Problem) -> Problem:
+def _hidden(problem: SettingProblem) -> SettingProblem:
     """Masks the value of an unknown key, which may be a misspelt option that holds a secret."""
     return problem if problem.key in AuthtokenSettings.keys() else dataclasses.replace(problem, value="***")

@@ -30,8 +30,8 @@ from objstore.http.wsgi.environ import (
     client_path_of,
 )
 from objstore.http.wsgi.response import page
-from objstore.middleware.auth.denial import claim, leave_unclaimed, withdraw_override
-from objstore.middleware.auth.keystone.access import PROJECT_DOMAIN, UNKNOWN_DOMAIN, Access
+from objstore.middleware.auth.denial import claim, leave_unclaimed, revoke_override
+from objstore.middleware.auth.keystone.access import PROJECT_DOMAIN, UNKNOWN_DOMAIN, KeystoneAccess
 from objstore.middleware.auth.keystone.keystoneauth_settings import KeystoneauthSettings
 
 _ACCESS_CONTROL = environ_key("x-account-access-control")
@@ -41,7 +41,7 @@ _DOMAIN_KEY = environ_key(f"x-account-sysmeta-{PROJECT_DOMAIN}")
 class Keystoneauth:
     def __init__(self, app: WSGIApp, settings: KeystoneauthSettings) -> None:
         self._app = app
-        self._access = Access(settings)
+        self._access = KeystoneAccess(settings)
         self._allows_overrides = settings.allow_overrides
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -51,7 +51,7 @@ class Keystoneauth:
             )
             return refusal(environ, start_response)
         if environ.get(AUTHORIZE_OVERRIDE) and not self._allows_overrides:
-            withdraw_override(environ)
+            revoke_override(environ)
         # Even if this request is pre-authorized, the subrequests that filters send for it are not (CVE-2026-71191).
         self._prepare(environ)
         return self._app(environ, start_response)

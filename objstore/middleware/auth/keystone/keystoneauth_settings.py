@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Self
 
-from objstore.config.settings import Problem, Settings, boolean, names, setting, text
+from objstore.config.settings import SettingProblem, Settings, boolean, names, setting, text
 from objstore.middleware.auth.tempauth.settings import reseller_prefixes
 
 _PER_PREFIX = ("operator_roles", "service_roles", "project_reader_roles")
@@ -73,14 +73,14 @@ class KeystoneauthSettings(Settings):
     @classmethod
     def from_pairs(
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
-    ) -> tuple[Self, list[Problem]]:
+    ) -> tuple[Self, list[SettingProblem]]:
         own = {key: value for key, value in pairs.items() if key.endswith(_PER_PREFIX) and key not in _PER_PREFIX}
         rest = {key: value for key, value in pairs.items() if key not in own}
         settings, problems = super().from_pairs(rest, ignore=ignore)
         settings = dataclasses.replace(settings, extra={**settings.extra, **own})
         known = {_key(prefix, option) for prefix in settings.reseller_prefix for option in _PER_PREFIX}
         problems += [
-            Problem(key, value, "an option for a prefix that is listed in reseller_prefix")
+            SettingProblem(key, value, "an option for a prefix that is listed in reseller_prefix")
             for key, value in own.items()
             if key not in known
         ]

@@ -15,9 +15,21 @@ from collections.abc import Callable
 
 from objstore.authz.identity import Identity
 from objstore.core.errors import DomainError
-from objstore.http.client.external import Answer, BadAnswer, Outgoing, ServiceBroken, ServiceError
+from objstore.http.client.external import (
+    BadServiceResponse,
+    ServiceBroken,
+    ServiceClient,
+    ServiceError,
+    ServiceResponse,
+)
 from objstore.http.status import HTTPStatus
-from objstore.middleware.auth.keystone.tokens import Credentials, NotAToken, expiry_of, identity_of, is_refusal
+from objstore.middleware.auth.keystone.tokens import (
+    InvalidTokenDocument,
+    KeystoneCredentials,
+    expiry_of,
+    identity_of,
+    is_keystone_error,
+)
 from objstore.runtime.concurrency.single_flight import SingleFlight
 
 _RESPONSE_BYTES = 1 << 20
@@ -30,18 +42,18 @@ _IN_FLIGHT_MAX = 64
 _LOG_AGAIN_S = 60.0
 
 
-class KeystoneAway(DomainError):
+class KeystoneUnavailable(DomainError):
     """Keystone could not validate a token, so the token is neither known to be valid nor known to be invalid."""
 
 
-class Keystone:
+class KeystoneClient:
     """A client of the v3 API of one identity service, shared by the green threads of a process."""
 
     def __init__(
         self,
-        outgoing: Outgoing,
+        outgoing: ServiceClient,
         auth_url: str,
-        credentials: Credentials,
+        credentials: KeystoneCredentials,
         *,
         timeout_s: float = 10.0,
         tries: int = 2,
@@ -76,7 +88,7 @@ class Keystone:
 
         allow_expired: Also accept an expired token, for as long as Keystone allows services to do so.
 
-        Raises KeystoneUnavailable or GivenUp.
+        Raises KeystoneUnavailable or FlightAborted.
         """
         self._enter()
         try:
@@ -86,9 +98,9 @@ class Keystone:
 
     def _enter(self) -> None:
         if self._monotonic() < self._quiet_until:
-            raise KeystoneAway(self._why_quiet)
+            raise KeystoneUnavailable(self._why_quiet)
         if self._in_flight >= _IN_FLIGHT_MAX:
-            raise KeystoneAway(f"{self._url}: {_IN_FLIGHT_MAX} requests are already waiting for a response")
+            raise KeystoneUnavailable(f"{self._url}: {_IN_FLIGHT_MAX} requests are already waiting for a response")
         self._in_flight += 1
 
     def _validate(self, token: str, query: str) -> Identity | None:
@@ -105,11 +117,11 @@ class Keystone:
         if response.status == HTTPStatus.OK:
             try:
                 identity = identity_of(response.body)
-            except NotAToken as error:
+            except InvalidTokenDocument as error:
                 raise self._failure(f"invalid response: {error}") from None
             self._note_success()
             return identity
-        if response.status == HTTPStatus.NOT_FOUND and is_refusal(response.body):
+        if response.status == HTTPStatus.NOT_FOUND and is_keystone_error(response.body):
             self._note_success()
             return None
         raise self._failure(_meaning(response.status))
@@ -134,12 +146,12 @@ class Keystone:
             raise self._suspend(f"cannot obtain a token for the service user: {_meaning(response.status)}")
         try:
             self._token_ends = expiry_of(response.body)
-        except NotAToken as error:
+        except InvalidTokenDocument as error:
             raise self._suspend(f"cannot obtain a token for the service user: {error}") from None
         self._token = token
         return token
 
-    def _request(self, method: str, target: str, headers: list[tuple[str, str]], body: bytes = b"") -> Answer:
+    def _request(self, method: str, target: str, headers: list[tuple[str, str]], body: bytes = b"") -> ServiceResponse:
         headers = [*headers, ("Accept", "application/json")]
         for left in reversed(range(self._tries)):
             try:
@@ -149,21 +161,21 @@ class Keystone:
             except ServiceBroken as error:
                 if not left:
                     raise self._failure(str(error)) from None
-            except BadAnswer as error:
+            except BadServiceResponse as error:
                 raise self._failure(str(error)) from None
             except ServiceError as error:
                 raise self._suspend(str(error)) from None
         raise AssertionError("at least one try")
 
-    def _suspend(self, why: str, quiet_s: float = _QUIET_S) -> KeystoneAway:
+    def _suspend(self, why: str, quiet_s: float = _QUIET_S) -> KeystoneUnavailable:
         """Records a failure that would affect all callers, and suspends requests for `quiet_s` seconds."""
         error = self._failure(why)
         self._quiet_until, self._why_quiet = self._monotonic() + quiet_s, str(error)
         return error
 
-    def _failure(self, why: str) -> KeystoneAway:
+    def _failure(self, why: str) -> KeystoneUnavailable:
         """Logs a failure, at a limited rate. Other requests continue, because it may concern only one token."""
-        error = KeystoneAway(f"{self._url}: {why}")
+        error = KeystoneUnavailable(f"{self._url}: {why}")
         now = self._monotonic()
         logged, when = self._last_logged
         if logged != why or now - when > _LOG_AGAIN_S:

@@ -18,12 +18,12 @@ _NAME_CHARACTERS = 255
 _ROLES_AT_MOST = 1000
 
 
-class NotAToken(ValueError):
+class InvalidTokenDocument(ValueError):
     """A document is not a valid description of a token. The message never quotes the document."""
 
 
 @dataclass(frozen=True, slots=True)
-class Credentials:
+class KeystoneCredentials:
     """A service user and the scope of its token: a project, or else a domain, a trust or the whole system.
 
     The user and the project are each identified by an id, or by a name and a domain.
@@ -79,7 +79,7 @@ def identity_of(body: bytes) -> Identity:
         user = token["user"]
         if token.get("application_credential", {}).get("access_rules") is not None:
             # The request did not offer to enforce access rules, so Keystone should have rejected this token.
-            raise NotAToken("the token has access rules, which are not supported")
+            raise InvalidTokenDocument("the token has access rules, which are not supported")
         project, domain = token.get("project") or {}, token.get("domain") or {}
         return Identity(
             user_id=_text(user, "id"),
@@ -96,10 +96,10 @@ def identity_of(body: bytes) -> Identity:
             domain_name=_text(domain, "name") if domain else "",
             is_system=(token.get("system") or {}).get("all") is True,
         )
-    except NotAToken:
+    except InvalidTokenDocument:
         raise
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise NotAToken("the document does not describe a token") from None
+        raise InvalidTokenDocument("the document does not describe a token") from None
 
 
 def expiry_of(body: bytes) -> float:
@@ -107,10 +107,10 @@ def expiry_of(body: bytes) -> float:
     try:
         return seconds_of(json.loads(body)["token"]["expires_at"])
     except (ValueError, KeyError, TypeError, RecursionError):
-        raise NotAToken("the document does not describe a token") from None
+        raise InvalidTokenDocument("the document does not describe a token") from None
 
 
-def is_refusal(body: bytes) -> bool:
+def is_keystone_error(body: bytes) -> bool:
     """Returns whether the body of a 404 is a Keystone error.
 
     A 404 from another server, reached through a wrong auth_url, does not mean that the token is invalid.
@@ -131,12 +131,12 @@ def seconds_of(stamp: str) -> float:
 
 def _roles(roles: Any) -> tuple[str, ...]:
     if not isinstance(roles, list) or len(roles) > _ROLES_AT_MOST:
-        raise NotAToken("the list of roles is invalid or too long")
+        raise InvalidTokenDocument("the list of roles is invalid or too long")
     return tuple(sorted(_text(role, "name") for role in roles))
 
 
 def _text(fields: Mapping[str, Any], name: str) -> str:
     value = fields[name]
     if not isinstance(value, str) or not value or len(value) > _NAME_CHARACTERS or has_control_characters(value):
-        raise NotAToken(f"{name} is not a valid name")
+        raise InvalidTokenDocument(f"{name} is not a valid name")
     return value

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, Settings, choice, setting, text
-from objstore.middleware.auth.keystone.tokens import Credentials
+from objstore.config.settings import Settings, SettingType, choice, setting, text
+from objstore.middleware.auth.keystone.tokens import KeystoneCredentials
 
-_scope = Kind(choice("", "all").parse, "all, or an empty value")
+_scope = SettingType(choice("", "all").parse, "all, or an empty value")
 
 
 @dataclass(frozen=True)
@@ -60,10 +60,10 @@ class KeystoneUserSettings(Settings):
     )
 
     @property
-    def credentials(self) -> Credentials:
+    def credentials(self) -> KeystoneCredentials:
         user_domain = self._domain(self.user_domain_id, self.user_domain_name)
         project_domain = self._domain(self.project_domain_id, self.project_domain_name)
-        return Credentials(
+        return KeystoneCredentials(
             password=self.password,
             user_id=self.user_id,
             username=self.username or self.user_name,

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from objstore.authz.access_keys import UsersAway
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.http.client.api import PeerError
 from objstore.http.client.dial import Route, secured
 from objstore.http.transport.stream import PlainStream, Stream
@@ -28,7 +28,7 @@ with warnings.catch_warnings():
     from ldap3.strategy.sync import SyncStrategy
     from ldap3.utils.conv import escape_filter_chars
 
-__all__ = ["Entry", "LdapAway", "LdapConnection", "LdapServer", "both", "check_filter", "escaped"]
+__all__ = ["LdapEntry", "LdapUnavailable", "LdapConnection", "LdapServer", "and_filter", "check_filter", "escaped"]
 
 _RESPONSE_BYTES = 4 << 20
 _START_TLS = "1.3.6.1.4.1.1466.20037"
@@ -40,7 +40,7 @@ DN, no password set, wrong password, insufficient access, and unwilling to perfo
 directory."""
 
 
-class LdapAway(UsersAway):
+class LdapUnavailable(UserDirectoryUnavailable):
     """The directory did not return a usable response, so the state of the user is unknown."""
 
 
@@ -64,7 +64,7 @@ class LdapServer:
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class LdapEntry:
     """A directory entry. `attributes` maps lower-case names to text values; non-UTF-8 values are in hexadecimal."""
 
     dn: str
@@ -76,7 +76,7 @@ def escaped(text: str) -> str:
     return str(escape_filter_chars(text))
 
 
-def both(first: str, second: str) -> str:
+def and_filter(first: str, second: str) -> str:
     """Combines two filters with AND. Either may lack its outer parentheses, which ldap3 lets users omit."""
     return "(&" + "".join(part if part.startswith("(") else f"({part})" for part in (first, second)) + ")"
 
@@ -129,10 +129,10 @@ class LdapConnection:
         # The library would otherwise retain the password.
         self._ldap.password = None
         if code != _SUCCESS and code not in _REFUSED:
-            raise LdapAway(f"{self._server}: a bind failed with {self._ldap.result['description']}")
+            raise LdapUnavailable(f"{self._server}: a bind failed with {self._ldap.result['description']}")
         return bool(code == _SUCCESS)
 
-    def search(self, base: str, filter_: str, attributes: Sequence[str], at_most: int) -> list[Entry]:
+    def search(self, base: str, filter_: str, attributes: Sequence[str], at_most: int) -> list[LdapEntry]:
         """Returns the entries below `base`, or at_most + 1 of them if there are more. Raises LdapUnavailable."""
         self._run(
             lambda: self._ldap.search(
@@ -146,10 +146,12 @@ class LdapConnection:
         )
         code = self._ldap.result["result"]
         if code not in (_SUCCESS, _SIZE_LIMIT, _NO_SUCH_OBJECT):
-            raise LdapAway(f"{self._server}: a search below {base!r} ended with {self._ldap.result['description']}")
+            raise LdapUnavailable(
+                f"{self._server}: a search below {base!r} ended with {self._ldap.result['description']}"
+            )
         found = [_entry(item) for item in self._ldap.response or () if item.get("type") == "searchResEntry"]
         if code == _SIZE_LIMIT and len(found) <= at_most:
-            raise LdapAway(f"{self._server}: truncated a search below {base!r} after {len(found)} entries")
+            raise LdapUnavailable(f"{self._server}: truncated a search below {base!r} after {len(found)} entries")
         return found[: at_most + 1]
 
     @property
@@ -164,7 +166,7 @@ class LdapConnection:
     def _start_tls(self) -> None:
         self._run(lambda: self._ldap.extended(_START_TLS))
         if self._ldap.result["result"] != _SUCCESS:
-            raise LdapAway(f"{self._server}: refuses StartTLS: {self._ldap.result['description']}")
+            raise LdapUnavailable(f"{self._server}: refuses StartTLS: {self._ldap.result['description']}")
         self._run(self._ldap.socket.secure)
 
     def _run(self, call: Any) -> None:
@@ -172,18 +174,18 @@ class LdapConnection:
             call()
         except LDAPException as error:
             detail = str(error) or type(error).__name__
-            raise LdapAway(f"{self._server}: {detail}") from None
+            raise LdapUnavailable(f"{self._server}: {detail}") from None
         except (PeerError, OSError) as error:
-            raise LdapAway(f"{self._server}: {error}") from None
+            raise LdapUnavailable(f"{self._server}: {error}") from None
         except TimedOut:
-            raise LdapAway(f"{self._server}: no response within {self._server.timeout_s:g} s") from None
+            raise LdapUnavailable(f"{self._server}: no response within {self._server.timeout_s:g} s") from None
         except Exception as error:
             # The library's decoders have no common exception type for a malformed response.
-            raise LdapAway(f"{self._server}: malformed response ({type(error).__name__})") from error
+            raise LdapUnavailable(f"{self._server}: malformed response ({type(error).__name__})") from error
 
 
-def _entry(item: dict[str, Any]) -> Entry:
-    return Entry(
+def _entry(item: dict[str, Any]) -> LdapEntry:
+    return LdapEntry(
         item["dn"],
         {name.lower(): tuple(map(_text, values)) for name, values in item["raw_attributes"].items()},
     )

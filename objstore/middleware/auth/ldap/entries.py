@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Self
 
-from objstore.middleware.auth.ldap.connection import Entry
+from objstore.middleware.auth.ldap.connection import LdapEntry
 
 LOCK_ATTRIBUTES = ("userAccountControl", "pwdAccountLockedTime", "nsAccountLock")
 """The lock attributes of Active Directory, of OpenLDAP's ppolicy, and of 389 Directory Server and FreeIPA."""
@@ -14,7 +14,7 @@ _DISABLED, _LOCKED_OUT = 0x0002, 0x0010
 _COMPARED = re.compile(r"(?:^|\()([^()=~<>:]+)=([^()*]*)\{user\}([^()*]*)(?:$|\))")
 
 
-def is_locked(entry: Entry) -> bool:
+def is_locked(entry: LdapEntry) -> bool:
     """Returns whether the directory marks a user as disabled or locked. The entry must include LOCK_ATTRIBUTES."""
     control, locked_since, lock = (entry.attributes.get(name.lower(), ()) for name in LOCK_ATTRIBUTES)
     flags = int(control[0]) if control and control[0].isdecimal() else 0
@@ -35,7 +35,7 @@ class NameRule:
         found = _COMPARED.search(user_filter)
         return cls(*found.groups()) if found else None
 
-    def name_in(self, entry: Entry, given: str) -> str:
+    def name_in(self, entry: LdapEntry, given: str) -> str:
         """Returns the login name as the entry spells it.
 
         Directories do not distinguish `Bob` from `bob`, but ACLs do. If the entry has several names, the one that

@@ -15,20 +15,20 @@ from collections.abc import Callable
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, located
-from objstore.config.settings import Problem, reads
+from objstore.config.settings import SettingProblem, reads
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.middleware.auth.ldap.settings import LdapauthSettings
 from objstore.middleware.auth.tempauth.filter import Tempauth
 from objstore.middleware.auth.tempauth.tokens import derived_key
-from objstore.middleware.auth.tempauth.users import Source, Users
+from objstore.middleware.auth.tempauth.users import SectionSource, UserStore
 
 
 @reads(LdapauthSettings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Tempauth]:
     settings = settings_for(LdapauthSettings, global_conf, local_conf)
     users = _directory_users(settings, global_conf.get("__file__", "") or "configuration")
-    source = Source.find(global_conf.get("__file__", ""), local_conf, "ldapauth")
+    source = SectionSource.find(global_conf.get("__file__", ""), local_conf, "ldapauth")
     capabilities.register("ldapauth", account_acls=True)
 
     def default_key() -> bytes:
@@ -38,15 +38,15 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     return lambda app: Tempauth(app, settings, default_key=default_key, source=source, users=users)
 
 
-def _directory_users(settings: LdapauthSettings, file: str) -> Users:
+def _directory_users(settings: LdapauthSettings, file: str) -> UserStore:
     """Returns the directory's user store. `file` names the configuration file in errors. Raises ConfigError."""
     try:
         # Imported here, so that ldap3 is only required where the filter is used.
         from objstore.middleware.auth.ldap.connection import LdapServer
-        from objstore.middleware.auth.ldap.users import People
+        from objstore.middleware.auth.ldap.users import LdapUsers
     except ImportError as error:
         install = f"{sys.executable} -m pip install 'ldap3>=2.9,<3'"
-        missing = Problem("use", "ldapauth", f"the package ldap3: {install}", str(error))
+        missing = SettingProblem("use", "ldapauth", f"the package ldap3: {install}", str(error))
         raise ConfigError(located([missing], file, "filter:ldapauth")) from None
     host, port = settings.address
     server = LdapServer(
@@ -58,9 +58,9 @@ def _directory_users(settings: LdapauthSettings, file: str) -> Users:
         settings.timeout,
     )
     try:
-        return People(settings, server)
+        return LdapUsers(settings, server)
     except ValueError as error:
-        wrong = Problem(
+        wrong = SettingProblem(
             "user_filter", settings.user_filter, "valid RFC 4515 filters in user_filter and group_filter", str(error)
         )
         raise ConfigError(located([wrong], file, "filter:ldapauth")) from None

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 from urllib.parse import urlsplit
 
-from objstore.config.settings import Kind, Problem, boolean, decimal, names, number, setting, text
-from objstore.http.client.external import Trust
+from objstore.config.settings import SettingProblem, SettingType, boolean, decimal, names, number, setting, text
+from objstore.http.client.external import ServiceTrust
 from objstore.middleware.auth.tempauth.access_keys import KEY_LINE
 from objstore.middleware.auth.tempauth.settings import KEY_PREFIX, TempauthSettings
 from objstore.middleware.auth.tempauth.users import User
@@ -27,7 +27,7 @@ def _url(value: str) -> str:
     return value
 
 
-def _template(*fields: str) -> Kind:
+def _template(*fields: str) -> SettingType:
     """Returns the Kind of a text that may contain these {fields} and no others."""
 
     def parse(value: str) -> str:
@@ -36,10 +36,10 @@ def _template(*fields: str) -> Kind:
             raise ValueError(f"only {{{'}, {'.join(fields)}}} may appear in braces")
         return value
 
-    return Kind(parse, f"text with {', '.join('{' + field + '}' for field in fields)}")
+    return SettingType(parse, f"text with {', '.join('{' + field + '}' for field in fields)}")
 
 
-_ldap_url = Kind(_url, "ldap://host or ldaps://host, with an optional :port")
+_ldap_url = SettingType(_url, "ldap://host or ldaps://host, with an optional :port")
 
 
 @dataclass(frozen=True)
@@ -124,10 +124,10 @@ class LdapauthSettings(TempauthSettings):
     @classmethod
     def from_pairs(
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
-    ) -> tuple[Self, list[Problem]]:
+    ) -> tuple[Self, list[SettingProblem]]:
         settings, problems = super().from_pairs(pairs, ignore=ignore)
         problems += [
-            Problem(key, "", expected)
+            SettingProblem(key, "", expected)
             for key, expected in (
                 ("ldap_url", "the directory's address"),
                 ("user_base", "the base DN of user searches"),
@@ -136,26 +136,32 @@ class LdapauthSettings(TempauthSettings):
             if not getattr(settings, key) and not any(problem.key == key for problem in problems)
         ]
         if settings.accept_unbound_tokens:
-            problems.append(Problem("accept_unbound_tokens", "yes", "no, because unbound tokens could not be revoked"))
+            problems.append(
+                SettingProblem("accept_unbound_tokens", "yes", "no, because unbound tokens could not be revoked")
+            )
         if "{user}" not in settings.user_filter:
-            problems.append(Problem("user_filter", settings.user_filter, "a filter with {user} in it"))
+            problems.append(SettingProblem("user_filter", settings.user_filter, "a filter with {user} in it"))
         if "{account}" not in settings.admin_group or "{account}" not in settings.member_group:
-            problems.append(Problem("admin_group", settings.admin_group, "{account} in member_group and admin_group"))
+            problems.append(
+                SettingProblem("admin_group", settings.admin_group, "{account} in member_group and admin_group")
+            )
         if bool(settings.bind_dn) != bool(settings.bind_password):
-            problems.append(Problem("bind_dn", settings.bind_dn, "bind_dn and bind_password, or neither"))
+            problems.append(SettingProblem("bind_dn", settings.bind_dn, "bind_dn and bind_password, or neither"))
         if settings.ldap_url and not (settings.has_tls or settings.allow_plaintext):
             problems.append(
-                Problem(
+                SettingProblem(
                     "start_tls",
                     "no",
                     "yes, or an ldaps:// URL, because passwords would otherwise cross the network in clear text",
                 )
             )
-        if not problems and settings.trust != Trust():
+        if not problems and settings.trust != ServiceTrust():
             try:
                 settings.trust.context()
             except ValueError as error:
-                problems.append(Problem("cafile", settings.cafile, "valid certificate and key files", str(error)))
+                problems.append(
+                    SettingProblem("cafile", settings.cafile, "valid certificate and key files", str(error))
+                )
         return settings, problems
 
     def users(self) -> dict[str, User]:
@@ -175,5 +181,5 @@ class LdapauthSettings(TempauthSettings):
         return self.is_ldaps or self.start_tls
 
     @property
-    def trust(self) -> Trust:
-        return Trust(self.cafile or None, self.insecure, self.certfile or None, self.keyfile or None)
+    def trust(self) -> ServiceTrust:
+        return ServiceTrust(self.cafile or None, self.insecure, self.certfile or None, self.keyfile or None)

@@ -17,11 +17,11 @@ from typing import TypeVar
 from objstore.cache.memory import MemoryCache
 from objstore.core.names import has_control_characters
 from objstore.middleware.auth.ldap.connection import (
-    Entry,
-    LdapAway,
     LdapConnection,
+    LdapEntry,
     LdapServer,
-    both,
+    LdapUnavailable,
+    and_filter,
     check_filter,
     escaped,
 )
@@ -30,7 +30,7 @@ from objstore.middleware.auth.ldap.settings import LdapauthSettings
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, RESELLER_READER
 from objstore.middleware.auth.tempauth.users import ADMIN, User
 from objstore.runtime import green
-from objstore.runtime.concurrency.single_flight import GivenUp, SingleFlight
+from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 from objstore.runtime.green import TimedOut
 
 T = TypeVar("T")
@@ -49,7 +49,7 @@ class _Lookup:
     is_locked: bool = False
 
 
-class People:
+class LdapUsers:
     """A UserStore backed by a directory, shared by the green threads of a process."""
 
     def __init__(
@@ -88,7 +88,7 @@ class People:
             for name in {identity, known.user.identity if known.user else identity}:
                 self._cache.set(name, known, self._settings.rights_life)
 
-    def is_right(self, user: User, key: str) -> bool:
+    def verify_key(self, user: User, key: str) -> bool:
         """Returns whether the directory accepts a password for the user. Raises LdapUnavailable."""
         if not key or "\0" in key:
             return False
@@ -119,8 +119,8 @@ class People:
     def _look_up_once(self, identity: str) -> _Lookup:
         try:
             return self._lookups.run(identity, lambda: self._look_up(identity))
-        except GivenUp:
-            raise LdapAway(f"{self._server}: the lookup was cancelled") from None
+        except FlightAborted:
+            raise LdapUnavailable(f"{self._server}: the lookup was cancelled") from None
 
     def _look_up(self, identity: str) -> _Lookup:
         account, _, name = identity.partition(":")
@@ -141,22 +141,22 @@ class People:
             return _Lookup(None)
         return _Lookup(User(account, name, "", groups, None, self._binding(entry, account, name)), is_locked(entry))
 
-    def _entry(self, connection: LdapConnection, name: str) -> Entry | None:
+    def _entry(self, connection: LdapConnection, name: str) -> LdapEntry | None:
         """Returns the entry of a user, or None unless exactly one entry matches."""
         settings = self._settings
         filter_ = settings.user_filter.format(user=escaped(name))
         found = connection.search(settings.user_base, filter_, self._attributes, at_most=1)
         return found[0] if len(found) == 1 else None
 
-    def _groups(self, connection: LdapConnection, entry: Entry, account: str, name: str) -> frozenset[str]:
+    def _groups(self, connection: LdapConnection, entry: LdapEntry, account: str, name: str) -> frozenset[str]:
         """Returns the user's groups. Only relevant groups are requested, because directories truncate long results."""
         settings = self._settings
         attribute = settings.group_attribute
         named = "".join(f"({attribute}={escaped(group)})" for group in sorted(self._relevant_groups(account)))
-        filter_ = both(settings.group_filter.format(dn=escaped(entry.dn), user=escaped(name)), f"(|{named})")
+        filter_ = and_filter(settings.group_filter.format(dn=escaped(entry.dn), user=escaped(name)), f"(|{named})")
         found = connection.search(settings.group_base, filter_, (attribute,), at_most=_GROUPS_AT_MOST)
         if len(found) > _GROUPS_AT_MOST:
-            raise LdapAway(f"{self._server}: {entry.dn!r} is in more than {_GROUPS_AT_MOST} groups")
+            raise LdapUnavailable(f"{self._server}: {entry.dn!r} is in more than {_GROUPS_AT_MOST} groups")
         return frozenset(value for group in found for value in group.attributes.get(attribute.lower(), ()))
 
     def _relevant_groups(self, account: str) -> set[str]:
@@ -187,7 +187,7 @@ class People:
         prefixes = tuple(prefix for prefix in self._settings.reseller_prefix if prefix)
         return not (group.startswith((".", *prefixes)) or ":" in group or "," in group)
 
-    def _binding(self, entry: Entry, account: str, name: str) -> str:
+    def _binding(self, entry: LdapEntry, account: str, name: str) -> str:
         """Returns the value to which the user's tokens are bound. A token becomes invalid when the value changes.
 
         The value is derived from the entry's DN and from the attributes that change with the user or the password.
@@ -227,7 +227,7 @@ class People:
         settings = self._settings
         try:
             if settings.bind_dn and not connection.bind(settings.bind_dn, settings.bind_password):
-                raise LdapAway(f"{self._server}: rejected bind_dn {settings.bind_dn!r}; check bind_password")
+                raise LdapUnavailable(f"{self._server}: rejected bind_dn {settings.bind_dn!r}; check bind_password")
         except BaseException:
             connection.close()
             raise
@@ -246,7 +246,7 @@ class _Permit:
             with green.deadline(self._server.timeout_s):
                 self._slots.acquire()
         except TimedOut:
-            raise LdapAway(f"{self._server}: timed out waiting for a free connection") from None
+            raise LdapUnavailable(f"{self._server}: timed out waiting for a free connection") from None
 
     def __exit__(self, *_: object) -> None:
         self._slots.release()

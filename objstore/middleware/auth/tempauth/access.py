@@ -17,7 +17,7 @@ from objstore.authz.reasons import (
     ALL_ACCOUNTS,
     CONTAINER_LIST,
     READS_ALL_ACCOUNTS,
-    Ground,
+    AccessReason,
 )
 from objstore.core.names import ClientPath
 from objstore.http.wsgi.environ import INFO, OWNER, REMOTE_USER, Environ
@@ -30,7 +30,7 @@ CORE_SYSMETA = "core-access-control"
 _READS = ("GET", "HEAD")
 
 
-class Access:
+class TempauthAccess:
     """The authorizer of tempauth. `required` maps each reseller prefix to the group that its accounts require, or to
     ''."""
 
@@ -42,7 +42,7 @@ class Access:
         """Returns None to allow the request, or a response that denies it. Sets OWNER."""
         return self._prefixes.authorize(request, self._grant_reason)
 
-    def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> Ground | None:
+    def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> AccessReason | None:
         environ = request.environ
         user = environ.get(REMOTE_USER)
         if not user:
@@ -55,7 +55,7 @@ class Access:
 
     def _reason_from_groups(
         self, request: Request, path: ClientPath, prefix: str, groups: frozenset[str]
-    ) -> Ground | None:
+    ) -> AccessReason | None:
         """Returns the reason for which the user's own groups or the account ACL allow the request, if any."""
         assert path.account is not None
         environ, method = request.environ, request.method
@@ -76,7 +76,7 @@ class Access:
 
     def _reason_from_account_acl(
         self, environ: Environ, path: ClientPath, method: str, groups: frozenset[str]
-    ) -> Ground | None:
+    ) -> AccessReason | None:
         info = environ.get(INFO)
         if info is None:
             return None

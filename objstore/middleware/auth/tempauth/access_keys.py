@@ -22,7 +22,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from urllib.parse import quote, unquote
 
-from objstore.config.settings import Problem
+from objstore.config.settings import SettingProblem
 from objstore.core.hashing import HashSecrets
 from objstore.middleware.auth.tempauth.tokens import derived_key
 from objstore.middleware.auth.tempauth.users import User
@@ -121,17 +121,17 @@ def _seconds(text: str) -> int:
         raise ValueError("until= must be a time such as 2027-01-31T00:00:00Z") from None
 
 
-def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Problem]]:
+def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[SettingProblem]]:
     """Returns the access keys by id, and the problems of invalid access key lines. Other options are skipped."""
     found: dict[str, KeyPair] = {}
-    problems: list[Problem] = []
+    problems: list[SettingProblem] = []
     for option, value in options.items():
         if option.startswith(KEY_LINE):
             try:
                 pair = KeyPair.parse(option, value)
             except ValueError as error:
                 # The value contains a secret, so it is never shown.
-                problems.append(Problem(option, "***", _EXPECTED, str(error)))
+                problems.append(SettingProblem(option, "***", _EXPECTED, str(error)))
             else:
                 found[pair.id] = pair
     return found, problems

@@ -19,7 +19,7 @@ from functools import cache
 from typing import Any
 
 from objstore.authz import swift_acl
-from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UsersAway
+from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDirectoryUnavailable
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, located
@@ -43,16 +43,16 @@ from objstore.http.wsgi.environ import (
     WSGIApp,
     client_path_of,
 )
-from objstore.http.wsgi.hooks import ScriptRules
+from objstore.http.wsgi.hooks import CorsService
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.middleware.auth.denial import answer, claim, refusal, unauthorized, withdraw_override
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, Access
+from objstore.middleware.auth.denial import claim, error_page, refusal, revoke_override, unauthorized
+from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, TempauthAccess
 from objstore.middleware.auth.tempauth.access_keys import KeyPairs, cluster_key, session_key
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.auth.tempauth.throttle import Throttle
-from objstore.middleware.auth.tempauth.tokens import NAMED, Statement, TokenKeys, statement_of
-from objstore.middleware.auth.tempauth.users import LiveSection, Source, User, Users
+from objstore.middleware.auth.tempauth.throttle import LoginThrottle
+from objstore.middleware.auth.tempauth.tokens import NAMED, TokenClaims, TokenKeys, claims_of
+from objstore.middleware.auth.tempauth.users import LiveSection, SectionSource, User, UserStore
 
 _ACCESS_CONTROL = "HTTP_X_ACCOUNT_ACCESS_CONTROL"
 _REMOVE_ACCESS_CONTROL = "HTTP_X_REMOVE_ACCOUNT_ACCESS_CONTROL"
@@ -78,11 +78,11 @@ class Tempauth:
         settings: TempauthSettings,
         *,
         default_key: Callable[[], bytes],
-        source: Source | None = None,
+        source: SectionSource | None = None,
         logger: logging.Logger | None = None,
         now: Callable[[], float] = time.time,
-        throttle: Throttle | None = None,
-        users: Users | None = None,
+        throttle: LoginThrottle | None = None,
+        users: UserStore | None = None,
     ) -> None:
         """Creates the filter.
 
@@ -96,9 +96,9 @@ class Tempauth:
         self._now = now
         self._logger = logger or logging.getLogger("objstore.tempauth")
         self._default_key = cache(default_key)
-        self._throttle = throttle or Throttle()
+        self._throttle = throttle or LoginThrottle()
         self._auth_prefix = "/" + settings.auth_prefix.strip("/") + "/" if settings.auth_prefix.strip("/") else "/"
-        self._token_cache: dict[str, Statement] = {}
+        self._token_cache: dict[str, TokenClaims] = {}
         self._configure(settings)
         self._live = LiveSection(source, self._reconfigure, now=now, logger=self._logger)
 
@@ -110,7 +110,7 @@ class Tempauth:
         self._keys = keys
         self._prefixes = prefixes
         self._by_length = sorted(prefixes, key=len, reverse=True)
-        self._access = Access({prefix: settings.required_group(prefix) for prefix in prefixes})
+        self._access = TempauthAccess({prefix: settings.required_group(prefix) for prefix in prefixes})
         users = settings.users()
         self._members = {identity: _Member(user, user.granted(prefixes)) for identity, user in users.items()}
         self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key)
@@ -132,7 +132,7 @@ class Tempauth:
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if environ.get(AUTHORIZE_OVERRIDE) and not self._settings.allow_overrides:
-            withdraw_override(environ)
+            revoke_override(environ)
         if environ.get(AUTHORIZE_OVERRIDE):
             # Only this request is pre-authorized. The subrequests that filters send for it are not (CVE-2026-71191).
             claim(environ, self._access.authorize)
@@ -140,16 +140,16 @@ class Tempauth:
         self._live.refresh()
         try:
             return self._call(environ, start_response)
-        except UsersAway as error:
+        except UserDirectoryUnavailable as error:
             self._logger.error("cannot look up users: %s", error)
-            unavailable = answer(
+            unavailable = error_page(
                 environ, HTTPStatus.SERVICE_UNAVAILABLE, "The user directory is unavailable. Try again later."
             )
             unavailable.headers["retry-after"] = str(_RETRY_AFTER_S)
             return self._with_cors(environ, unavailable)(environ, start_response)
 
     def _call(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        """Handles a request. UsersAway can only be raised before the application is called."""
+        """Handles a request. UserDirectoryUnavailable can only be raised before the application is called."""
         if environ["PATH_INFO"].startswith(self._auth_prefix):
             return self._log_in(environ)(environ, start_response)
         token = environ.get("HTTP_X_AUTH_TOKEN", environ.get("HTTP_X_STORAGE_TOKEN"))
@@ -175,7 +175,7 @@ class Tempauth:
         return self
 
     def find(self, key_id: str) -> AccessKey | None:
-        """Returns the valid access key with this id, or None. Raises UsersAway."""
+        """Returns the valid access key with this id, or None. Raises UserDirectoryUnavailable."""
         self._live.refresh()
         pair = self._pairs.find(key_id)
         if pair is not None:
@@ -207,7 +207,7 @@ class Tempauth:
 
     def named(self, user: str) -> Identify | None:
         """Returns a function that identifies a request as this user's, or None for an unknown user. Raises
-        UsersAway."""
+        UserDirectoryUnavailable."""
         self._live.refresh()
         member = self._member(user)
         return None if member is None else lambda environ: self._identify(environ, member.groups)
@@ -243,13 +243,13 @@ class Tempauth:
         return member.groups
 
     def _member(self, identity: str, *, fresh: bool = False) -> _Member | None:
-        """Returns the user with this account:user identity, or None. Raises UsersAway."""
+        """Returns the user with this account:user identity, or None. Raises UserDirectoryUnavailable."""
         if self._users is None:
             return self._members.get(identity)
         user = self._users.find(identity, fresh=fresh)
         return None if user is None else _Member(user, user.granted(self._prefixes))
 
-    def _claims(self, environ: Environ, token: str, now: float) -> Statement | None:
+    def _claims(self, environ: Environ, token: str, now: float) -> TokenClaims | None:
         for prefix in self._by_length:
             if not token.startswith(prefix):
                 continue
@@ -264,7 +264,7 @@ class Tempauth:
                 return _cached_claims(environ, prefix, token)
         return None
 
-    def _remember(self, token: str, claims: Statement) -> None:
+    def _remember(self, token: str, claims: TokenClaims) -> None:
         if len(self._token_cache) >= _CACHED_TOKENS:
             # Evict the oldest quarter. Dicts preserve insertion order.
             for old in list(self._token_cache)[: _CACHED_TOKENS // 4]:
@@ -301,7 +301,7 @@ class Tempauth:
     # Login
 
     def _log_in(self, environ: Environ) -> Response:
-        scripts: ScriptRules | None = environ.get(SCRIPTS)
+        scripts: CorsService | None = environ.get(SCRIPTS)
         if scripts is not None and environ["REQUEST_METHOD"] == "OPTIONS":
             return scripts.preflight(Request(environ), "GET, OPTIONS")
         return self._with_cors(environ, self._issue_token(environ))
@@ -309,14 +309,14 @@ class Tempauth:
     def _with_cors(self, environ: Environ, response: Response) -> Response:
         """Adds CORS headers to a login response, so that scripts from the origins that the cluster allows can read
         it."""
-        scripts: ScriptRules | None = environ.get(SCRIPTS)
+        scripts: CorsService | None = environ.get(SCRIPTS)
         if scripts is not None and environ["PATH_INFO"].startswith(self._auth_prefix):
             scripts.decorate(environ["HTTP_ORIGIN"], response.headers, _TOKEN_HEADERS)
         return response
 
     def _issue_token(self, environ: Environ) -> Response:
         if environ["REQUEST_METHOD"] != "GET":
-            return answer(environ, HTTPStatus.METHOD_NOT_ALLOWED, "Use GET to request a token.")
+            return error_page(environ, HTTPStatus.METHOD_NOT_ALLOWED, "Use GET to request a token.")
         version, _, rest = environ["PATH_INFO"][len(self._auth_prefix) :].partition("/")
         if not version:
             return page(HTTPStatus.NOT_FOUND)
@@ -350,7 +350,7 @@ class Tempauth:
             expected = member.user.key.encode() if member is not None else b"\0"
             is_valid = hmac.compare_digest(expected, key.encode("latin-1", "replace"))
         else:
-            is_valid = member is not None and _is_text(key) and self._users.is_right(member.user, text_of(key))
+            is_valid = member is not None and _is_text(key) and self._users.verify_key(member.user, text_of(key))
         if not is_valid:
             self._throttle.failed(caller)
         return is_valid
@@ -398,14 +398,14 @@ def _credentials_of_account(environ: Environ, account: str) -> tuple[str, str]:
     return (name if name.partition(":")[0] == account and ":" in name else ""), key
 
 
-def _cached_claims(environ: Environ, prefix: str, token: str) -> Statement | None:
+def _cached_claims(environ: Environ, prefix: str, token: str) -> TokenClaims | None:
     """Returns the claims that a Swift proxy stored in memcached for a token."""
     cache = environ.get(CACHE)
     value = cache.get(f"{prefix}/token/{token}") if cache is not None else None
     if not isinstance(value, list) or len(value) != 2 or not isinstance(value[1], str):
         return None
     try:
-        return statement_of(value[1], int(value[0]))
+        return claims_of(value[1], int(value[0]))
     except (TypeError, ValueError, OverflowError):
         return None
 
@@ -413,7 +413,7 @@ def _cached_claims(environ: Environ, prefix: str, token: str) -> Statement | Non
 @reads(TempauthSettings)
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], Tempauth]:
     settings = settings_for(TempauthSettings, global_conf, local_conf)
-    source = Source.find(global_conf.get("__file__", ""), local_conf)
+    source = SectionSource.find(global_conf.get("__file__", ""), local_conf)
     capabilities.register("tempauth", account_acls=True)
 
     def default_key() -> bytes:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import ClassVar, Self
 
-from objstore.config.settings import Kind, Problem, Settings, boolean, choice, number, setting, text
+from objstore.config.settings import SettingProblem, Settings, SettingType, boolean, choice, number, setting, text
 from objstore.middleware.auth.tempauth.access_keys import KEY_LINE, KeyPair, parse_pairs
 from objstore.middleware.auth.tempauth.tokens import fernet_key
 from objstore.middleware.auth.tempauth.users import PREFIXES, User, parse_users
@@ -31,8 +31,8 @@ def _fernet_keys(value: str) -> tuple[bytes, ...]:
     return tuple(fernet_key(item.strip()) for item in value.split(",") if item.strip())
 
 
-reseller_prefixes = Kind(_reseller_prefixes, "prefixes separated by commas")
-_keys = Kind(_fernet_keys, "Fernet keys (32 bytes in base64url) separated by commas")
+reseller_prefixes = SettingType(_reseller_prefixes, "prefixes separated by commas")
+_keys = SettingType(_fernet_keys, "Fernet keys (32 bytes in base64url) separated by commas")
 
 
 @dataclass(frozen=True)
@@ -85,7 +85,7 @@ class TempauthSettings(Settings):
     @classmethod
     def from_pairs(
         cls, pairs: Mapping[str, str], *, ignore: frozenset[str] = frozenset()
-    ) -> tuple[Self, list[Problem]]:
+    ) -> tuple[Self, list[SettingProblem]]:
         rules = {
             key: value for key, value in pairs.items() if key.endswith(_REQUIRE_GROUP) and not key.startswith(PREFIXES)
         }
@@ -117,24 +117,24 @@ class TempauthSettings(Settings):
         return list(dict.fromkeys(keys))
 
 
-def _key_problems(settings: TempauthSettings) -> list[Problem]:
+def _key_problems(settings: TempauthSettings) -> list[SettingProblem]:
     found = []
     for option, value in settings.extra.items():
         if option.startswith(KEY_PREFIX):
             try:
                 fernet_key(value.strip())
             except ValueError as error:
-                found.append(Problem(option, "***", "a Fernet key (32 bytes in base64url)", str(error)))
+                found.append(SettingProblem(option, "***", "a Fernet key (32 bytes in base64url)", str(error)))
     active = settings.active_fernet_key_id
     if active and KEY_PREFIX + active not in settings.extra:
-        found.append(Problem("active_fernet_key_id", active, f"the id of a line {KEY_PREFIX}<id>"))
+        found.append(SettingProblem("active_fernet_key_id", active, f"the id of a line {KEY_PREFIX}<id>"))
     return found
 
 
-def _rule_problems(settings: TempauthSettings, rules: Mapping[str, str]) -> list[Problem]:
+def _rule_problems(settings: TempauthSettings, rules: Mapping[str, str]) -> list[SettingProblem]:
     known = {prefix.rstrip("_") + _REQUIRE_GROUP for prefix in settings.reseller_prefix}
     return [
-        Problem(option, value, "an option for a prefix that is listed in reseller_prefix")
+        SettingProblem(option, value, "an option for a prefix that is listed in reseller_prefix")
         for option, value in rules.items()
         if option not in known
     ]

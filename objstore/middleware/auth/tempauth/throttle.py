@@ -18,7 +18,7 @@ _LONGEST_DELAY_S = 2.0
 _ADDRESSES = 4096
 
 
-class Throttle:
+class LoginThrottle:
     def __init__(
         self, sleep: Callable[[float], None] = green.sleep, monotonic: Callable[[], float] = time.monotonic
     ) -> None:

@@ -34,7 +34,7 @@ _PLAINTEXT_BYTES = 65536
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class TokenClaims:
     """The content of a token.
 
     identity: The user, as account:user.
@@ -88,7 +88,7 @@ class TokenKeys:
         iv = os.urandom(16) if fresh else hmac.digest(self._first, b"iv" + issued_at + data, "sha256")[:16]
         return kind + _encrypt(self._first, issued_at, iv, data), seconds + self.life_s - int(now)
 
-    def read(self, text: str, now: float) -> Statement | None:
+    def read(self, text: str, now: float) -> TokenClaims | None:
         """Returns the claims of a token, given without its reseller prefix, or None if it is invalid or expired."""
         if text.startswith(DEFLATED):
             deflated, encrypted = True, text[len(DEFLATED) :]
@@ -118,20 +118,20 @@ def _encrypt(key: bytes, issued_at: bytes, iv: bytes, data: bytes) -> str:
     return base64.urlsafe_b64encode(body + hmac.digest(key[:16], body, "sha256")).decode()
 
 
-def _claims(data: bytes, deflated: bool, expires: int) -> Statement | None:
+def _claims(data: bytes, deflated: bool, expires: int) -> TokenClaims | None:
     if deflated:
         inflater = zlib.decompressobj()
         try:
             data = inflater.decompress(data, _PLAINTEXT_BYTES)
         except zlib.error:
             return None
-    return statement_of(data.decode("utf-8", "surrogateescape"), expires)
+    return claims_of(data.decode("utf-8", "surrogateescape"), expires)
 
 
-def statement_of(groups: str, expires: int) -> Statement | None:
+def claims_of(groups: str, expires: int) -> TokenClaims | None:
     """Returns the claims for a comma-separated group list, whose second item is the user, or None if it has no user."""
     names = groups.split(",")
     if len(names) < 2:
         return None
     last = names[-1]
-    return Statement(names[1], last[len(_BINDING) :] if last.startswith(_BINDING) else "", expires)
+    return TokenClaims(names[1], last[len(_BINDING) :] if last.startswith(_BINDING) else "", expires)

@@ -21,7 +21,7 @@ from typing import Protocol
 
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniFile, read_ini
-from objstore.config.settings import Problem
+from objstore.config.settings import SettingProblem
 
 PREFIXES = ("user_", "user64_")
 ADMIN = ".admin"
@@ -69,21 +69,21 @@ class User:
         return ",".join(groups)
 
 
-class Users(Protocol):
+class UserStore(Protocol):
     """A source of users other than the ini file, such as an LDAP directory."""
 
     def find(self, identity: str, *, fresh: bool = False) -> User | None:
         """Returns a user by account:user, without its key. The result may be cached unless `fresh`. Raises
-        UsersAway."""
+        UserDirectoryUnavailable."""
 
-    def is_right(self, user: User, key: str) -> bool:
-        """Returns whether a key is the user's. Raises UsersAway."""
+    def verify_key(self, user: User, key: str) -> bool:
+        """Returns whether a key is the user's. Raises UserDirectoryUnavailable."""
 
 
-def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[Problem]]:
+def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[SettingProblem]]:
     """Returns the users by identity, and the problems of invalid user lines. Other options are skipped."""
     users: dict[str, User] = {}
-    problems: list[Problem] = []
+    problems: list[SettingProblem] = []
     for option, value in pairs.items():
         if not option.startswith(PREFIXES):
             continue
@@ -91,7 +91,7 @@ def parse_users(pairs: Mapping[str, str]) -> tuple[dict[str, User], list[Problem
             user = _user(option, value)
         except ValueError as error:
             # The value contains a key, so it is never shown.
-            problems.append(Problem(option, "***", _EXPECTED, str(error)))
+            problems.append(SettingProblem(option, "***", _EXPECTED, str(error)))
         else:
             users[user.identity] = user
     return users, problems
@@ -139,23 +139,23 @@ def option_for(account: str, name: str) -> str:
     return "user64_" + "_".join(encoded)
 
 
-Signature = tuple[tuple[int, int, int], ...]
+FileFingerprint = tuple[tuple[int, int, int], ...]
 
 
-class Source:
+class SectionSource:
     """The location of a section in an ini file or a conf.d directory, from which it is reloaded after a change.
 
     section: The section's name. It is found by its content, because PasteDeploy does not pass it to a factory.
     seen: The signature() of the file from which the filter's options came, or None if the file has changed since.
     """
 
-    def __init__(self, path: Path, section: str, seen: Signature | None) -> None:
+    def __init__(self, path: Path, section: str, seen: FileFingerprint | None) -> None:
         self.path = path
         self.section = section
         self.seen = seen
 
     @classmethod
-    def find(cls, file: str, local_conf: Mapping[str, str], filter_name: str = "tempauth") -> Source | None:
+    def find(cls, file: str, local_conf: Mapping[str, str], filter_name: str = "tempauth") -> SectionSource | None:
         """Finds the section that uses the filter: the one with these options, or else the only one.
 
         Returns None if there is no such file or section. The options can differ from the file, because a restarted
@@ -176,7 +176,7 @@ class Source:
                 return cls(Path(file), name, seen if own <= local_conf.keys() else None)
         return cls(Path(file), next(iter(using)), None) if len(using) == 1 else None
 
-    def signature(self) -> Signature:
+    def signature(self) -> FileFingerprint:
         """Returns a value that changes whenever one of the files changes. Raises OSError."""
         return _signature(self.path)
 
@@ -188,7 +188,7 @@ class Source:
         return ini.pairs(self.section)
 
 
-def _signature(path: Path) -> Signature:
+def _signature(path: Path) -> FileFingerprint:
     files = sorted(path.glob("*.conf")) if path.is_dir() else [path]
     return tuple((status.st_mtime_ns, status.st_size, status.st_ino) for status in map(os.stat, files))
 
@@ -201,7 +201,7 @@ class LiveSection:
 
     def __init__(
         self,
-        source: Source | None,
+        source: SectionSource | None,
         apply: Callable[[Mapping[str, str]], None],
         *,
         now: Callable[[], float],
@@ -236,7 +236,7 @@ class LiveSection:
         else:
             self._logger.info("file=%s section=%s: users reloaded", self._source.path, self._source.section)
 
-    def _signature(self) -> Signature | None:
+    def _signature(self) -> FileFingerprint | None:
         if self._source is None:
             return None
         try:

@@ -13,21 +13,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from objstore.core.errors import DomainError
-from objstore.core.http.ranges import Span
-from objstore.http.body import BodyInterrupted, Sink, TransferBody
+from objstore.core.http.ranges import ByteSpan
+from objstore.http.body import BodyInterrupted, BodySink, TransferBody
 from objstore.http.wsgi.environ import Environ, SmallObjectService
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.middleware.objects.segments.piece import Open, Piece, opened
+from objstore.middleware.objects.segments.piece import Open, SegmentPiece, try_open
 from objstore.runtime import green
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
-COLLECTED_BYTES = 16 << 20
+BATCH_BYTES = 16 << 20
 _OPEN_CONCURRENCY = 8
 
 Content = bytes | memoryview | SubResponse
 
 
-class Collection:
+class PieceBatcher:
     """The batching state of one body.
 
     Batching stops after the first batch that returns nothing, because it only wastes time for such segments or servers.
@@ -39,26 +39,26 @@ class Collection:
         self._source = source
         self._is_useful = True
 
-    def takes(self, pieces: Sequence[Piece], piece: Piece) -> bool:
+    def takes(self, pieces: Sequence[SegmentPiece], piece: SegmentPiece) -> bool:
         """Returns whether a piece can join the batch of the pieces before it."""
         return (
             self._is_useful
             and 0 < piece.size <= self._service.most_bytes
             and piece.span.size == piece.size
             and len(pieces) < self._service.most
-            and sum(each.size for each in pieces) + piece.size <= COLLECTED_BYTES
+            and sum(each.size for each in pieces) + piece.size <= BATCH_BYTES
         )
 
-    def collect(self, pieces: Sequence[Piece]) -> Sequence[bytes | memoryview | TransferBody | None]:
+    def collect(self, pieces: Sequence[SegmentPiece]) -> Sequence[bytes | memoryview | TransferBody | None]:
         found = self._service.collect(self._environ, pieces, source=self._source)
         self._is_useful = any(content is not None for content in found)
         return found
 
 
-class Collected:
+class PieceBatch:
     """A batch in flight. wait() returns, for each piece in order, its content or the error from opening it."""
 
-    def __init__(self, pieces: Sequence[Piece], collection: Collection, open_: Open) -> None:
+    def __init__(self, pieces: Sequence[SegmentPiece], collection: PieceBatcher, open_: Open) -> None:
         self.pieces = pieces
         self.size = sum(piece.size for piece in pieces)
         self._batcher = collection
@@ -87,23 +87,23 @@ class Collected:
         ]
         missing = [index for index, content in enumerate(self._contents) if content is None]
         if missing:
-            several(_OPEN_CONCURRENCY, self._open_one, missing)
+            bounded_map(_OPEN_CONCURRENCY, self._open_one, missing)
 
     def _open_one(self, index: int) -> None:
-        self._contents[index] = opened(self._open, self.pieces[index])
+        self._contents[index] = try_open(self._open, self.pieces[index])
 
 
 class _Resuming:
     """A TransferBody that arrives as part of a batch. If it is interrupted, the rest of the piece is opened
     separately."""
 
-    def __init__(self, body: TransferBody, piece: Piece, open_: Open) -> None:
+    def __init__(self, body: TransferBody, piece: SegmentPiece, open_: Open) -> None:
         self._body = body
         self._piece = piece
         self._open = open_
         self._rest: SubResponse | None = None
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         try:
             self._body.transfer(sink)
         except BodyInterrupted as broken:
@@ -123,5 +123,5 @@ class _Resuming:
     def _rest_after(self, broken: BodyInterrupted) -> SubResponse:
         """Opens the part of the piece that was not sent. Raises SegmentFailed."""
         span = self._piece.span
-        self._rest = self._open(replace(self._piece, span=Span(span.start + broken.sent_bytes, span.stop)))
+        self._rest = self._open(replace(self._piece, span=ByteSpan(span.start + broken.sent_bytes, span.stop)))
         return self._rest

@@ -18,21 +18,21 @@ from collections.abc import Iterator
 from typing import Protocol
 
 from objstore.core.errors import DomainError
-from objstore.http.body import Sink
+from objstore.http.body import BodySink
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.middleware.objects.segments.batch import Collected, Collection, Content
-from objstore.middleware.objects.segments.piece import Open, Part, Piece, opened
+from objstore.middleware.objects.segments.batch import Content, PieceBatch, PieceBatcher
+from objstore.middleware.objects.segments.piece import Open, Part, SegmentPiece, try_open
 from objstore.runtime import green
-from objstore.runtime.concurrency.time_slice import Turns
+from objstore.runtime.concurrency.time_slice import TimeSlice
 
 AHEAD_COUNT = 8
 AHEAD_BYTES = 4 << 20
-COLLECTIONS_AHEAD = 2
+BATCHES_AHEAD = 2
 _CERTAIN_BYTES = 1 << 16
 """Segments that start within this many bytes are opened before the response begins, so a failure gets a status."""
 
 
-class Pace:
+class SegmentRateLimiter:
     """A rate limiter for segments smaller than `under_bytes`.
 
     The first `after` such segments are not delayed. Later ones are limited to `per_s` per second, where 0 means no
@@ -46,7 +46,7 @@ class Pace:
         self._count = 0
         self._next_s = 0.0
 
-    def wait(self, piece: Piece) -> None:
+    def wait(self, piece: SegmentPiece) -> None:
         if not self._interval_s or piece.size >= self._under_bytes:
             return
         self._count += 1
@@ -58,13 +58,13 @@ class Pace:
         self._next_s = max(now_s, self._next_s) + self._interval_s
 
 
-class Source(Protocol):
+class PieceSource(Protocol):
     """The interface that opens pieces (source.py)."""
 
     @property
-    def collection(self) -> Collection | None: ...
+    def collection(self) -> PieceBatcher | None: ...
 
-    def open(self, piece: Piece) -> SubResponse: ...
+    def open(self, piece: SegmentPiece) -> SubResponse: ...
 
 
 class _Fetch:
@@ -72,16 +72,16 @@ class _Fetch:
 
     __slots__ = ("piece", "_task")
 
-    def __init__(self, piece: Piece, open_: Open) -> None:
+    def __init__(self, piece: SegmentPiece, open_: Open) -> None:
         self.piece = piece
-        self._task = green.spawn(opened, open_, piece)
+        self._task = green.spawn(try_open, open_, piece)
 
     @property
     def size(self) -> int:
         return self.piece.span.size
 
     @property
-    def pieces(self) -> tuple[Piece]:
+    def pieces(self) -> tuple[SegmentPiece]:
         return (self.piece,)
 
     def wait(self) -> list[Content | DomainError | None]:
@@ -99,16 +99,16 @@ class _Fetch:
 class SegmentBody:
     """A TransferBody. Call begin(), then either transfer() or iterate once, and always call close()."""
 
-    def __init__(self, parts: Iterator[Part], source: Source, pace: Pace | None = None) -> None:
+    def __init__(self, parts: Iterator[Part], source: PieceSource, pace: SegmentRateLimiter | None = None) -> None:
         self._parts = parts
         self._pushed_back: Part | None = None
         self._open = source.open
         self._batcher = source.collection
         self._rate_limiter = pace
-        self._ahead: deque[bytes | _Fetch | Collected] = deque()
+        self._ahead: deque[bytes | _Fetch | PieceBatch] = deque()
         self._ahead_bytes = 0
         self._batches_ahead = 0
-        self._current: _Fetch | Collected | None = None
+        self._current: _Fetch | PieceBatch | None = None
 
     def begin(self) -> None:
         """Opens the first parts. If one of them fails, closes everything and raises SegmentFailed."""
@@ -129,7 +129,7 @@ class SegmentBody:
             self.close()
             raise
 
-    def transfer(self, sink: Sink) -> None:
+    def transfer(self, sink: BodySink) -> None:
         for content in self._each():
             if isinstance(content, SubResponse):
                 content.transfer(sink)
@@ -153,7 +153,7 @@ class SegmentBody:
                 part.close()
 
     def _each(self) -> Iterator[Content]:
-        turns = Turns()
+        turns = TimeSlice()
         while self._ahead or self._fill():
             turns.give()  # Inline data is sent without waiting for a server, so yield explicitly.
             part = self._ahead.popleft()
@@ -164,13 +164,13 @@ class SegmentBody:
                 continue
             self._current = part
             self._ahead_bytes -= part.size
-            self._batches_ahead -= isinstance(part, Collected)
+            self._batches_ahead -= isinstance(part, PieceBatch)
             yield from self._contents(part)
             current, self._current = self._current, None
             if current is not None:
                 current.close()
 
-    def _contents(self, part: _Fetch | Collected) -> Iterator[Content]:
+    def _contents(self, part: _Fetch | PieceBatch) -> Iterator[Content]:
         """Yields the content of each piece of a part, while the following parts are prefetched."""
         for index, piece in enumerate(part.pieces):
             if self._rate_limiter is not None:
@@ -183,7 +183,7 @@ class SegmentBody:
     def _fill(self) -> bool:
         """Starts to open the next parts, and returns whether any part is pending."""
         while len(self._ahead) < AHEAD_COUNT and self._ahead_bytes < AHEAD_BYTES:
-            if self._batches_ahead >= COLLECTIONS_AHEAD:
+            if self._batches_ahead >= BATCHES_AHEAD:
                 break
             part = self._next_part()
             if part is None:
@@ -193,7 +193,7 @@ class SegmentBody:
             self._ahead_bytes += len(pending) if isinstance(pending, bytes) else pending.size
         return bool(self._ahead)
 
-    def _start_fetch(self, piece: Piece) -> _Fetch | Collected:
+    def _start_fetch(self, piece: SegmentPiece) -> _Fetch | PieceBatch:
         """Starts to fetch a piece, in one batch with the following pieces if possible."""
         batcher = self._batcher
         if batcher is None or not batcher.takes((), piece):
@@ -207,7 +207,7 @@ class SegmentBody:
         if len(pieces) == 1:
             return _Fetch(piece, self._open)
         self._batches_ahead += 1
-        return Collected(pieces, batcher, self._open)
+        return PieceBatch(pieces, batcher, self._open)
 
     def _next_part(self) -> Part | None:
         pushed_back, self._pushed_back = self._pushed_back, None

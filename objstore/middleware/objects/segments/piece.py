@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from objstore.core.errors import DomainError
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.http.wsgi.subrequest import SubResponse
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class SegmentPiece:
     """A byte range of a segment.
 
     path: /version/account/container/object, as a WSGI string.
@@ -23,10 +23,10 @@ class Piece:
     path: str
     etag: str
     size: int
-    span: Span
+    span: ByteSpan
 
 
-Part = bytes | Piece
+Part = bytes | SegmentPiece
 """An element of a body: bytes that are already available, or a piece that has to be fetched."""
 
 
@@ -39,11 +39,11 @@ class SegmentFailed(DomainError):
         self.why = why
 
 
-Open = Callable[[Piece], SubResponse]
+Open = Callable[[SegmentPiece], SubResponse]
 """Returns a response whose body is exactly the piece. Raises SegmentFailed."""
 
 
-def opened(open_: Open, piece: Piece) -> SubResponse | DomainError:
+def try_open(open_: Open, piece: SegmentPiece) -> SubResponse | DomainError:
     """Opens a piece. An error is returned, so that the caller can raise it when the piece is due to be sent."""
     try:
         return open_(piece)

@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from objstore.core.http import ranges
-from objstore.core.http.conditional import Conditions, Verdict, parse_http_date, range_applies
-from objstore.core.http.ranges import Span
+from objstore.core.http.conditional import Conditions, PreconditionResult, parse_http_date, range_applies
+from objstore.core.http.ranges import ByteSpan
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.middleware.objects.segments.body import Pace, SegmentBody, Source
+from objstore.middleware.objects.segments.body import PieceSource, SegmentBody, SegmentRateLimiter
 from objstore.middleware.objects.segments.piece import Part, SegmentFailed
 
 _log = logging.getLogger("objstore.segments")
@@ -34,9 +34,9 @@ class LargeObject:
     headers: dict[str, str]
     etag: str
     size: int
-    parts: Callable[[Span], Iterator[Part]]
-    source: Source
-    pace: Pace | None = None
+    parts: Callable[[ByteSpan], Iterator[Part]]
+    source: PieceSource
+    pace: SegmentRateLimiter | None = None
 
     @property
     def modified_s(self) -> int | None:
@@ -49,16 +49,16 @@ def condition_failure(environ: Environ, large: LargeObject) -> Response | None:
     if conditions is None:
         return None
     result = conditions.verdict(large.etag, large.modified_s)
-    if result is Verdict.PROCEED:
+    if result is PreconditionResult.PROCEED:
         return None
     headers = {**large.headers, "content-length": "0"}
-    if result is Verdict.NOT_MODIFIED:
+    if result is PreconditionResult.NOT_MODIFIED:
         return Response(HTTPStatus.NOT_MODIFIED, headers)
     headers.pop("accept-ranges", None)
     return Response(HTTPStatus.PRECONDITION_FAILED, {**headers, "content-type": HTML})
 
 
-def asked_spans(environ: Environ, large: LargeObject) -> tuple[Span, ...] | None:
+def requested_spans(environ: Environ, large: LargeObject) -> tuple[ByteSpan, ...] | None:
     """Returns the spans that Range selects: None for the whole object, or () if the range is unsatisfiable."""
     request = Request(environ)
     specs = ranges.parse(request.header("range"))
@@ -69,10 +69,12 @@ def asked_spans(environ: Environ, large: LargeObject) -> tuple[Span, ...] | None
 
 def whole(large: LargeObject) -> Response:
     headers = {**large.headers, "content-length": str(large.size)}
-    return _start(large, HTTPStatus.OK, headers, lambda: large.parts(Span(0, large.size)) if large.size else iter(()))
+    return _start(
+        large, HTTPStatus.OK, headers, lambda: large.parts(ByteSpan(0, large.size)) if large.size else iter(())
+    )
 
 
-def partial(large: LargeObject, spans: Sequence[Span]) -> Response:
+def partial(large: LargeObject, spans: Sequence[ByteSpan]) -> Response:
     """Returns a 206 for one or more spans, or a 416 for none."""
     headers = dict(large.headers)
     if not spans:

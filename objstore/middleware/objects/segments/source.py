@@ -12,12 +12,12 @@ from __future__ import annotations
 from urllib.parse import unquote
 
 from objstore.core.names import ClientPath, client_path
-from objstore.core.uploads import is_behind_a_bucket
+from objstore.core.uploads import is_upload_path
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import SMALL_OBJECTS, Environ, SmallObjectService, WSGIApp
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.middleware.objects.segments.batch import Collection
-from objstore.middleware.objects.segments.piece import Piece, SegmentFailed
+from objstore.middleware.objects.segments.batch import PieceBatcher
+from objstore.middleware.objects.segments.piece import SegmentFailed, SegmentPiece
 from objstore.wire.request import ALLOW_RESERVED
 
 _RANGE_AND_CONDITIONS = frozenset(
@@ -41,7 +41,7 @@ class SegmentSource:
         self._environ = environ
         self._name = name
 
-    def open(self, piece: Piece) -> SubResponse:
+    def open(self, piece: SegmentPiece) -> SubResponse:
         """Returns a response whose body is exactly the piece. Raises SegmentFailed."""
         headers = {}
         if piece.span.size != piece.size:
@@ -58,14 +58,14 @@ class SegmentSource:
         raise SegmentFailed(piece.path, why)
 
     @property
-    def collection(self) -> Collection | None:
+    def collection(self) -> PieceBatcher | None:
         """A batcher that fetches several pieces together, or None if the pipeline does not support that."""
         service: SmallObjectService | None = self._environ.get(SMALL_OBJECTS)
-        return None if service is None else Collection(service, self._environ, self._name)
+        return None if service is None else PieceBatcher(service, self._environ, self._name)
 
     def get(self, path: str, headers: dict[str, str] | None = None, query: str = "") -> SubResponse:
         # Only the system can put a part in a manifest, so a client that may read the manifest may read the part.
-        is_part = is_behind_a_bucket(path)
+        is_part = is_upload_path(path)
         if is_part:
             headers = {**(headers or {}), ALLOW_RESERVED: "true"}
         child = child_environ(
@@ -74,7 +74,7 @@ class SegmentSource:
         return call(self._app, child)
 
 
-def _difference(response: SubResponse, piece: Piece) -> str:
+def _difference(response: SubResponse, piece: SegmentPiece) -> str:
     """Returns how a response differs from the requested piece, or '' if it matches."""
     is_whole = piece.span.size == piece.size
     if response.status != (HTTPStatus.OK if is_whole else HTTPStatus.PARTIAL_CONTENT):

@@ -46,7 +46,7 @@ class BadEntries(DomainError):
 
 
 @dataclass(frozen=True, slots=True)
-class WantedSegment:
+class RequestedSegment:
     """An entry of the client's manifest: an object in the account (`name` is /container/object, as text), or inline
     data."""
 
@@ -57,7 +57,7 @@ class WantedSegment:
     data: bytes | None = None
 
 
-def parse(body: bytes, own_name: str, most: int) -> list[WantedSegment]:
+def parse(body: bytes, own_name: str, most: int) -> list[RequestedSegment]:
     """Parses a client's manifest. Raises NotAManifest, TooManySegments or BadEntries.
 
     own_name: /container/object of the manifest itself.
@@ -105,7 +105,7 @@ def _has_more_values(text: str, most: int) -> bool:
     return sum(map(outside_strings.count, "[{,")) > most
 
 
-def _segment(entry: Any, own_name: str) -> WantedSegment | str:
+def _segment(entry: Any, own_name: str) -> RequestedSegment | str:
     """Returns the segment for an entry, or a message that states why the entry is invalid."""
     if not isinstance(entry, dict):
         return "not a JSON object"
@@ -127,10 +127,10 @@ def _segment(entry: Any, own_name: str) -> WantedSegment | str:
     spec = _range(entry.get("range"))
     if isinstance(spec, str):
         return spec
-    return WantedSegment(name, etag.strip('"').lower() if etag else None, size, spec)
+    return RequestedSegment(name, etag.strip('"').lower() if etag else None, size, spec)
 
 
-def _inline(entry: dict[str, Any]) -> WantedSegment | str:
+def _inline(entry: dict[str, Any]) -> RequestedSegment | str:
     unknown = sorted(entry.keys() - _WITH_DATA)
     if unknown:
         return f"extraneous keys {', '.join(map(repr, unknown))} beside data"
@@ -139,7 +139,7 @@ def _inline(entry: dict[str, Any]) -> WantedSegment | str:
         data = b64decode(text, validate=True) if isinstance(text, str) else b""
     except (ValueError, binascii.Error):
         return "data must be valid base64"
-    return WantedSegment(data=data) if data else "data must be at least one byte of base64"
+    return RequestedSegment(data=data) if data else "data must be at least one byte of base64"
 
 
 def _name(path: Any) -> str:

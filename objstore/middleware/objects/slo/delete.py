@@ -22,7 +22,7 @@ from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.core.errors import BadRequest
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.timestamp import Timestamp
-from objstore.core.uploads import is_behind_a_bucket
+from objstore.core.uploads import is_upload_path
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ, InfoService, StartResponse, WSGIApp
@@ -31,15 +31,15 @@ from objstore.http.wsgi.query import only
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.middleware.bulk.report import TEXT, Report, report_type
+from objstore.middleware.bulk.report import TEXT, BulkReport, report_type
 from objstore.middleware.objects.slo.headers import is_manifest
-from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest
+from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
-from objstore.middleware.objects.versioning.archive import Unlisted, internal, read_current
-from objstore.middleware.objects.versioning.objects import asked_id, at_version, is_enabled, null_version_deletion
+from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, read_current
+from objstore.middleware.objects.versioning.objects import at_version, is_enabled, null_version_deletion, requested_id
 from objstore.middleware.objects.versioning.remaining import is_kept, name_of_version, other_versions
 from objstore.middleware.version_names import NULL, parse_id
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _log = logging.getLogger("objstore.slo")
 _ROOT = "delete"
@@ -47,7 +47,7 @@ _DELETED, _MISSING = "Number Deleted", "Number Not Found"
 _ERRORS_SHOWN = 1000
 
 
-class Unreadable(Exception):
+class ManifestUnreadable(Exception):
     """A manifest could not be read."""
 
     def __init__(self, name: str, status: int, why: str) -> None:
@@ -75,14 +75,16 @@ class SloDelete:
         try:
             manifest, names = self._plan_deletion(environ, path, own_name, _version_query(environ))
             refused = self._queue(environ, path, manifest, names) if names else None
-        except Unreadable as error:
+        except ManifestUnreadable as error:
             refused = page(error.status, error.why)
         if refused is not None:
             return refused(environ, start_response)
         environ["QUERY_STRING"] = _version_query(environ)
         return self._app(environ, start_response)
 
-    def _queue(self, environ: Environ, path: ClientPath, manifest: Manifest, names: Sequence[str]) -> Response | None:
+    def _queue(
+        self, environ: Environ, path: ClientPath, manifest: SloManifest, names: Sequence[str]
+    ) -> Response | None:
         """Queues the segments in `names` for deletion. Returns an error response if that is not allowed or fails."""
         segments = [segment for segment in manifest.segments if segment.data is None]
         containers = {segment.name.split("/", 2)[1] for segment in segments}
@@ -108,8 +110,8 @@ class SloDelete:
             return page(HTTPStatus.SERVICE_UNAVAILABLE, "The segments could not be queued for deletion; try again.")
         return None
 
-    def _report(self, environ: Environ, path: ClientPath) -> Report:
-        report = Report(_ROOT, _DELETED, _MISSING)
+    def _report(self, environ: Environ, path: ClientPath) -> BulkReport:
+        report = BulkReport(_ROOT, _DELETED, _MISSING)
         try:
             self._delete(environ, path, report)
         except Exception:  # The 200 has been sent, so the catch_errors filter can no longer handle this.
@@ -117,19 +119,21 @@ class SloDelete:
             report.fail(HTTPStatus.INTERNAL_SERVER_ERROR, reason(HTTPStatus.INTERNAL_SERVER_ERROR))
         return report
 
-    def _delete(self, environ: Environ, path: ClientPath, report: Report) -> None:
+    def _delete(self, environ: Environ, path: ClientPath, report: BulkReport) -> None:
         own_name = f"/{path.container}/{path.obj}"
         version = _version_query(environ)
         try:
             _, names = self._plan_deletion(environ, path, own_name, version)
-        except Unreadable as error:
+        except ManifestUnreadable as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 report.counts[_MISSING] = 1
                 return
             report.fail(error.status, "")
             report.errors.append((quoted(error.name), error.why))
             return
-        several(self._settings.delete_concurrency, lambda name: self._remove(environ, path, name, "", report), names)
+        bounded_map(
+            self._settings.delete_concurrency, lambda name: self._remove(environ, path, name, "", report), names
+        )
         if not report.errors:
             self._remove(environ, path, own_name, version, report)
         if report.errors:
@@ -137,7 +141,7 @@ class SloDelete:
 
     def _plan_deletion(
         self, environ: Environ, path: ClientPath, own_name: str, version: str
-    ) -> tuple[Manifest, list[str]]:
+    ) -> tuple[SloManifest, list[str]]:
         """Returns (manifest, names of the objects to delete with it). Raises ManifestUnreadable.
 
         The list has each object that the manifest or a nested manifest references, once. A nested manifest follows its
@@ -152,7 +156,7 @@ class SloDelete:
                 self._app, child_environ(environ, "GET", _path(path, name), source="SLO", query=query, headers=headers)
             )
 
-        version_id = asked_id(environ)
+        version_id = requested_id(environ)
         response = read(own_name, "" if version_id == NULL else version)
         # A client that may read an object may read its current version.
         current = None if version_id not in ("", NULL) else _current_version(response)
@@ -165,7 +169,7 @@ class SloDelete:
         # Without its segments the object is destroyed, even if the deletion of its manifest is refused afterwards.
         denied = side_effect_denial(Request(_manifest_deletion(environ, path, version_id)), info.write_acl)
         if denied is not None:
-            raise Unreadable(own_name, denied.status, status_line(denied.status))
+            raise ManifestUnreadable(own_name, denied.status, status_line(denied.status))
         if is_kept(info, version_id, is_link=current is not None):
             return manifest, []
         names: dict[str, None] = {}
@@ -176,10 +180,10 @@ class SloDelete:
                 if not names:
                     break
                 self._exclude_referenced(environ, path, other, names)
-        except (Unlisted, Unreadable) as error:
+        except (IncompleteListing, ManifestUnreadable) as error:
             _log.warning("path=%r: not deleted, another version cannot be read: %s", environ["PATH_INFO"], error)
             why = "Another version, which may need the same segments, cannot be read."
-            raise Unreadable(own_name, HTTPStatus.SERVICE_UNAVAILABLE, why) from None
+            raise ManifestUnreadable(own_name, HTTPStatus.SERVICE_UNAVAILABLE, why) from None
         return manifest, list(names)
 
     def _exclude_referenced(self, environ: Environ, path: ClientPath, version: str, names: dict[str, None]) -> None:
@@ -190,7 +194,7 @@ class SloDelete:
 
         def read(name: str) -> SubResponse:
             # Follow symlinks, such as those to versions of nested manifests, because their targets are needed too.
-            return call(self._app, internal(environ, "GET", _path(path, name), x_newest="true"))
+            return call(self._app, internal_environ(environ, "GET", _path(path, name), x_newest="true"))
 
         place = _path(path, version)
         head = read_current(self._app, environ, place, "HEAD")
@@ -202,7 +206,7 @@ class SloDelete:
         for name in needed:
             names.pop(name, None)
 
-    def _remove(self, environ: Environ, path: ClientPath, name: str, version: str, report: Report) -> None:
+    def _remove(self, environ: Environ, path: ClientPath, name: str, version: str, report: BulkReport) -> None:
         child = child_environ(environ, "DELETE", _path(path, name), source="SLO", query=version)
         child["CONTENT_LENGTH"] = "0"
         response = call(self._app, child)
@@ -228,35 +232,35 @@ def _current_version(response: SubResponse) -> Timestamp | None:
     return parse_id(response.headers.get("x-object-version-id", NULL)) if response.status == HTTPStatus.OK else None
 
 
-def _collect(manifest: Manifest, read: Callable[[str], SubResponse], names: dict[str, None], depth: int = 1) -> None:
+def _collect(manifest: SloManifest, read: Callable[[str], SubResponse], names: dict[str, None], depth: int = 1) -> None:
     """Adds the objects that a manifest and its nested manifests reference to `names`. Raises ManifestUnreadable.
 
     Parts of S3 multipart uploads are skipped, because the uploads package deletes them.
     """
     for segment in manifest.segments:
-        if segment.data is not None or segment.name in names or is_behind_a_bucket(segment.name):
+        if segment.data is not None or segment.name in names or is_upload_path(segment.name):
             continue
         if segment.is_manifest and depth < DEPTH_MAX:
             try:
                 _collect(_load(read(segment.name), segment.name), read, names, depth + 1)
-            except Unreadable as error:
+            except ManifestUnreadable as error:
                 if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
                     raise
         names[segment.name] = None
 
 
-def _load(response: SubResponse, name: str) -> Manifest:
+def _load(response: SubResponse, name: str) -> SloManifest:
     """Parses the manifest in a response. Raises ManifestUnreadable."""
     if response.status != HTTPStatus.OK:
         response.discard()
-        raise Unreadable(name, response.status, response.status_line)
+        raise ManifestUnreadable(name, response.status, response.status_line)
     if not is_manifest(response.header_list):
         response.close()
-        raise Unreadable(name, HTTPStatus.BAD_REQUEST, "Not an SLO manifest")
+        raise ManifestUnreadable(name, HTTPStatus.BAD_REQUEST, "Not an SLO manifest")
     try:
-        return Manifest.load(response.read(STORED_BYTES_MAX))
+        return SloManifest.load(response.read(STORED_BYTES_MAX))
     except BrokenManifest as error:
-        raise Unreadable(name, HTTPStatus.CONFLICT, str(error)) from None
+        raise ManifestUnreadable(name, HTTPStatus.CONFLICT, str(error)) from None
 
 
 def _path(path: ClientPath, name: str) -> str:

@@ -19,9 +19,9 @@ from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_p
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
-from objstore.middleware.listing_rows import rewritten, taken
+from objstore.middleware.listing_rows import pop_parameters, rewrite_listing
 from objstore.middleware.objects.slo.delete import SloDelete
-from objstore.middleware.objects.slo.headers import ask_for_manifests
+from objstore.middleware.objects.slo.headers import add_manifest_headers
 from objstore.middleware.objects.slo.put import SloPut
 from objstore.middleware.objects.slo.read import SloRead
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
@@ -46,12 +46,12 @@ class Slo:
             if path is not None and path.obj is not None:
                 return self._read(environ, start_response, path)
             if path is not None and path.container is not None and method == "GET":
-                return rewritten(self._app, environ, start_response, b"slo_etag=", _show_etag)
+                return rewrite_listing(self._app, environ, start_response, b"slo_etag=", _show_etag)
         elif method in ("PUT", "POST", "DELETE"):
             if _FLAG_KEY in environ and method != "DELETE":
                 why = "Clients cannot set X-Static-Large-Object. PUT a manifest with ?multipart-manifest=put."
                 return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
-            ask_for_manifests(environ, whole=False)
+            add_manifest_headers(environ, whole=False)
             if "multipart-manifest" in environ.get("QUERY_STRING", ""):
                 return self._manifest_write(environ, start_response, method)
         return self._app(environ, start_response)
@@ -73,7 +73,7 @@ class Slo:
 
 def _show_etag(row: Row) -> None:
     """Moves the large-object ETags of a row to their own keys, in quotes. Older rows are stored with the quotes."""
-    for name, value in taken(row, ("slo_etag", "s3_etag")).items():
+    for name, value in pop_parameters(row, ("slo_etag", "s3_etag")).items():
         row[name] = '"{}"'.format(value.strip('"'))
 
 

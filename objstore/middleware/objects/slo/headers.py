@@ -27,7 +27,7 @@ def is_manifest(headers: list[tuple[str, str]]) -> bool:
     return False
 
 
-def ask_for_manifests(environ: Environ, *, whole: bool) -> None:
+def add_manifest_headers(environ: Environ, *, whole: bool) -> None:
     """Makes object servers evaluate conditions against the large object's ETag, and ignore Range for a manifest.
 
     whole: Request the whole manifest even if the request has no Range. A plain GET gets neither header.
@@ -40,7 +40,7 @@ def ask_for_manifests(environ: Environ, *, whole: bool) -> None:
         environ[_IGNORE_RANGE] = FLAG
 
 
-def meant_etag(environ: Environ, headers: dict[str, str]) -> str:
+def conditional_etag(environ: Environ, headers: dict[str, str]) -> str:
     """Returns the ETag that X-Backend-Etag-Is-At selects for the client's conditions, or '' if it selects none.
 
     An outer filter can select an ETag other than the large object's own.
@@ -57,7 +57,7 @@ def without_bytes(content_type: str) -> str:
     return ";".join([parts[0], *(part for part in parts[1:] if not part.strip().startswith("swift_bytes="))])
 
 
-def shown(headers: dict[str, str], etag: str) -> dict[str, str]:
+def client_headers(headers: dict[str, str], etag: str) -> dict[str, str]:
     """Converts a manifest's headers to those of the large object, with a quoted ETag and without Content-Length."""
     found = {
         name: value

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.core.errors import DomainError
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 
 
 class BrokenManifest(DomainError):
@@ -41,16 +41,16 @@ class Segment:
     size: int = 0
     content_type: str = ""
     last_modified: str = ""
-    range: Span | None = None
+    range: ByteSpan | None = None
     is_manifest: bool = False
     data: bytes | None = None
 
     @property
-    def used(self) -> Span:
+    def used(self) -> ByteSpan:
         """The bytes of the object, or of the inline data, that belong to the large object."""
         if self.data is not None:
-            return Span(0, len(self.data))
-        return self.range or Span(0, self.size)
+            return ByteSpan(0, len(self.data))
+        return self.range or ByteSpan(0, self.size)
 
     @property
     def etag_text(self) -> str:
@@ -84,7 +84,7 @@ class Segment:
         return entry
 
 
-class Manifest:
+class SloManifest:
     """The segments of a static large object, in order."""
 
     def __init__(self, segments: Sequence[Segment]) -> None:
@@ -92,7 +92,7 @@ class Manifest:
         self.size = sum(segment.used.size for segment in segments)
 
     @classmethod
-    def load(cls, text: bytes) -> Manifest:
+    def load(cls, text: bytes) -> SloManifest:
         """Parses a stored manifest. Raises BrokenManifest."""
         try:
             entries = json.loads(text)
@@ -111,14 +111,14 @@ class Manifest:
     def dump_raw(self) -> bytes:
         return json.dumps([segment.raw() for segment in self.segments], sort_keys=True).encode()
 
-    def part(self, number: int) -> Span | None:
+    def part(self, number: int) -> ByteSpan | None:
         """Returns the span of the nth segment, counted from 1, or None if there are fewer segments."""
         if number > len(self.segments):
             return None
         start = sum(segment.used.size for segment in self.segments[: number - 1])
-        return Span(start, start + self.segments[number - 1].used.size)
+        return ByteSpan(start, start + self.segments[number - 1].used.size)
 
-    def cut(self, span: Span) -> Iterator[tuple[Segment, Span]]:
+    def cut(self, span: ByteSpan) -> Iterator[tuple[Segment, ByteSpan]]:
         """Yields each segment that overlaps a span of the large object, with the overlap as a span of its own
         object."""
         position = 0
@@ -130,7 +130,7 @@ class Manifest:
             stop = min(span.stop, position + used.size)
             if first < stop:
                 offset = used.start - position
-                yield segment, Span(first + offset, stop + offset)
+                yield segment, ByteSpan(first + offset, stop + offset)
             position += used.size
 
 
@@ -151,15 +151,15 @@ def _loaded(entry: dict[str, Any]) -> Segment:
     )
 
 
-def _loaded_range(text: Any, size: int) -> Span | None:
+def _loaded_range(text: Any, size: int) -> ByteSpan | None:
     if text is None:
         return None
     first, _, last = text.partition("-")
-    span = Span(int(first), int(last) + 1)
+    span = ByteSpan(int(first), int(last) + 1)
     if not 0 <= span.start < span.stop <= size:
         raise ValueError(f"range {text} of {size} bytes")
     return span
 
 
-def _range_text(span: Span) -> str:
+def _range_text(span: ByteSpan) -> str:
     return f"{span.start}-{span.stop - 1}"

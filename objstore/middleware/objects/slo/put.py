@@ -29,18 +29,18 @@ from objstore.http.wsgi.heartbeat import HeartbeatBody
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import BytesInput, call, child_environ
-from objstore.middleware.bulk.report import TEXT, Report, report_type
+from objstore.middleware.bulk.report import TEXT, BulkReport, report_type
 from objstore.middleware.objects.slo.client_manifest import (
     BadEntries,
     NotAManifest,
+    RequestedSegment,
     TooManySegments,
-    WantedSegment,
     parse,
 )
 from objstore.middleware.objects.slo.headers import FLAG, OVERRIDE_ETAG, SLO_ETAG, SLO_SIZE, is_manifest, without_bytes
-from objstore.middleware.objects.slo.manifest import Manifest, Segment
+from objstore.middleware.objects.slo.manifest import Segment, SloManifest
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _log = logging.getLogger("objstore.slo")
 _ROOT = "upload"
@@ -88,7 +88,7 @@ class SloPut:
             return denied(environ, start_response)
         known: Sequence[KnownSegment] | None = environ.pop(keys.SEGMENTS, None)
         if known is not None:
-            stored = self._put(environ, Manifest([_known_segment(each) for each in known]))
+            stored = self._put(environ, SloManifest([_known_segment(each) for each in known]))
             start_response(status_line(stored.status), stored.headers)
             return (stored.body,)
         try:
@@ -115,7 +115,7 @@ class SloPut:
             )
         outcome = store()
         if outcome.failures:
-            report = Report(_ROOT)
+            report = BulkReport(_ROOT)
             report.errors = outcome.failures
             start_response(status_line(outcome.status), [("Content-Type", type_)])
             return iter((report.render_errors(type_),))
@@ -135,9 +135,9 @@ class SloPut:
             raise BodyTooLarge(limit)
         return body
 
-    def _store(self, environ: Environ, path: ClientPath, requested: Sequence[WantedSegment]) -> _Outcome:
+    def _store(self, environ: Environ, path: ClientPath, requested: Sequence[RequestedSegment]) -> _Outcome:
         names = list(dict.fromkeys(segment.name for segment in requested if segment.data is None))
-        heads = several(self._settings.concurrency, lambda name: self._head(environ, path, name), names)
+        heads = bounded_map(self._settings.concurrency, lambda name: self._head(environ, path, name), names)
         found = dict(zip(names, heads, strict=True))
         segments: list[Segment] = []
         failures: list[tuple[str, str]] = []
@@ -156,7 +156,7 @@ class SloPut:
         if failures:
             status = HTTPStatus.SERVICE_UNAVAILABLE if is_ours else HTTPStatus.BAD_REQUEST
             return _Outcome(status, [], b"", list(dict.fromkeys(failures)))
-        return self._put(environ, Manifest(segments))
+        return self._put(environ, SloManifest(segments))
 
     def _head(self, environ: Environ, path: ClientPath, name: str) -> _SegmentInfo:
         name = wsgi_of(f"/{path.version}/{path.account}{name}")
@@ -183,10 +183,10 @@ class SloPut:
     def _measure(self, child: Environ) -> tuple[str, str]:
         """Returns (size, ETag) of an old manifest that does not store them in its metadata."""
         response = call(self._app, {**child, "REQUEST_METHOD": "GET"})
-        manifest = Manifest.load(response.read(self._settings.max_manifest_size * 8))
+        manifest = SloManifest.load(response.read(self._settings.max_manifest_size * 8))
         return str(manifest.size), manifest.etag
 
-    def _put(self, environ: Environ, manifest: Manifest) -> _Outcome:
+    def _put(self, environ: Environ, manifest: SloManifest) -> _Outcome:
         etag = manifest.etag
         given = environ.pop("HTTP_ETAG", "").strip().strip('"')
         if given and given != etag:
@@ -220,7 +220,7 @@ class _NoLength(Exception):
     pass
 
 
-def _segment(requested: WantedSegment, found: _SegmentInfo) -> Segment | list[str]:
+def _segment(requested: RequestedSegment, found: _SegmentInfo) -> Segment | list[str]:
     """Returns the segment to store, or the list of mismatches."""
     if found.problem:
         return [found.problem]
@@ -266,9 +266,9 @@ def _from_page(response: Response) -> _Outcome:
     return _Outcome(response.status, headers, response.body)
 
 
-def _report(store: Callable[[], _Outcome]) -> Report:
+def _report(store: Callable[[], _Outcome]) -> BulkReport:
     """Runs a PUT with a heartbeat and returns its report, even if it raises an exception."""
-    report = Report(_ROOT)
+    report = BulkReport(_ROOT)
     try:
         outcome = store()
     except Exception as error:  # The 202 has been sent, so the catch_errors filter can no longer handle this.

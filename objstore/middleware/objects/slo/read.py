@@ -12,22 +12,22 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable, Iterator
 
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.core.names import ClientPath, wsgi_of
-from objstore.core.uploads import PARTS, is_behind_a_bucket
+from objstore.core.uploads import PARTS, is_upload_path
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import JSON, Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.middleware.objects.segments.body import Pace
-from objstore.middleware.objects.segments.piece import Part, Piece, SegmentFailed
+from objstore.middleware.objects.segments.body import SegmentRateLimiter
+from objstore.middleware.objects.segments.piece import Part, SegmentFailed, SegmentPiece
 from objstore.middleware.objects.segments.response import (
     LargeObject,
-    asked_spans,
     condition_failure,
     conflict,
     partial,
+    requested_spans,
     unsatisfiable,
     whole,
 )
@@ -35,17 +35,17 @@ from objstore.middleware.objects.segments.source import SegmentSource, account_o
 from objstore.middleware.objects.slo.headers import (
     SLO_ETAG,
     SLO_SIZE,
-    ask_for_manifests,
+    add_manifest_headers,
+    client_headers,
+    conditional_etag,
     is_manifest,
-    meant_etag,
-    shown,
 )
-from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest
+from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
 
 _UNCONDITIONAL = (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED)
 _PART_NUMBER = "part-number"
-REMEMBERED_MAX = 100
+CACHED_MANIFESTS_MAX = 100
 """The number of cached nested manifests of multipart uploads. Each takes about 50 KB."""
 
 
@@ -53,7 +53,7 @@ class SloRead:
     def __init__(self, app: WSGIApp, settings: SloSettings) -> None:
         self._app = app
         self._settings = settings
-        self._part_manifests: dict[tuple[str, str], Manifest] = {}
+        self._part_manifests: dict[tuple[str, str], SloManifest] = {}
 
     def __call__(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         query = environ.get("QUERY_STRING", "")
@@ -67,7 +67,7 @@ class SloRead:
                 if part is None or "HTTP_RANGE" in environ:
                     why = "part-number must be a positive whole number, and cannot be combined with Range."
                     return page(HTTPStatus.BAD_REQUEST, why)(environ, start_response)
-        ask_for_manifests(environ, whole=part is not None)
+        add_manifest_headers(environ, whole=part is not None)
         result = call(self._app, environ)
         if not is_manifest(result.header_list):
             start_response(result.status_line, result.header_list)
@@ -81,17 +81,17 @@ class SloRead:
         if etag and size.isdigit():
             if result.status in _UNCONDITIONAL:
                 result.discard()
-                return Response(result.status, {**shown(headers, etag), "content-length": "0"})
+                return Response(result.status, {**client_headers(headers, etag), "content-length": "0"})
             if environ["REQUEST_METHOD"] == "HEAD" and result.status == HTTPStatus.OK and part is None:
                 result.discard()
-                return Response(HTTPStatus.OK, {**shown(headers, etag), "content-length": size})
+                return Response(HTTPStatus.OK, {**client_headers(headers, etag), "content-length": size})
         if result.status != HTTPStatus.OK or environ["REQUEST_METHOD"] == "HEAD":
             result.discard()
             result = call(self._app, plain_get(environ))
             if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
                 return _unchanged(result)
         try:
-            manifest = Manifest.load(result.read(STORED_BYTES_MAX))
+            manifest = SloManifest.load(result.read(STORED_BYTES_MAX))
         except BrokenManifest as error:
             return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))
         large = self._large(environ, path, result, manifest)
@@ -110,7 +110,7 @@ class SloRead:
         path: ClientPath,
         result: SubResponse,
         large: LargeObject,
-        manifest: Manifest,
+        manifest: SloManifest,
         number: int,
     ) -> Response:
         """Returns the response for one part, counted from 1. Raises SegmentFailed."""
@@ -125,7 +125,9 @@ class SloRead:
             return _without_body(_head_of(large, span))
         return partial(large, (span,) if span else ())
 
-    def _joined_part(self, environ: Environ, root: str, manifest: Manifest, number: int, together: int) -> Span | None:
+    def _joined_part(
+        self, environ: Environ, root: str, manifest: SloManifest, number: int, together: int
+    ) -> ByteSpan | None:
         """Returns the span of a part in a nested manifest, each of which has `together` parts. Raises SegmentFailed."""
         index, within = divmod(number - 1, together)
         place = manifest.part(index + 1)
@@ -134,32 +136,34 @@ class SloRead:
         segment = manifest.segments[index]
         source = SegmentSource(self._app, environ, "SLO")
         span = self._inner(source, wsgi_of(root + segment.name), segment.etag).part(within + 1)
-        return None if span is None else Span(place.start + span.start, place.start + span.stop)
+        return None if span is None else ByteSpan(place.start + span.start, place.start + span.stop)
 
     def _body(self, environ: Environ, large: LargeObject) -> Response:
         if environ["REQUEST_METHOD"] == "HEAD":
             return Response(HTTPStatus.OK, {**large.headers, "content-length": str(large.size)})
-        spans = asked_spans(environ, large)
+        spans = requested_spans(environ, large)
         return whole(large) if spans is None else partial(large, spans)
 
-    def _large(self, environ: Environ, path: ClientPath, result: SubResponse, manifest: Manifest) -> LargeObject:
+    def _large(self, environ: Environ, path: ClientPath, result: SubResponse, manifest: SloManifest) -> LargeObject:
         etag = result.headers.get(SLO_ETAG) or manifest.etag
         source = SegmentSource(self._app, environ, "SLO")
         settings = self._settings
-        rate_limiter = Pace(
+        rate_limiter = SegmentRateLimiter(
             settings.rate_limit_under_size, settings.rate_limit_after_segment, settings.rate_limit_segments_per_sec
         )
         root = f"/{path.version}/{account_of(result, path)}"
         return LargeObject(
-            shown(result.headers, etag),
-            meant_etag(environ, result.headers) or etag,
+            client_headers(result.headers, etag),
+            conditional_etag(environ, result.headers) or etag,
             manifest.size,
             lambda span: self._parts(source, root, manifest, span, 1),
             source,
             rate_limiter,
         )
 
-    def _parts(self, source: SegmentSource, root: str, manifest: Manifest, span: Span, depth: int) -> Iterator[Part]:
+    def _parts(
+        self, source: SegmentSource, root: str, manifest: SloManifest, span: ByteSpan, depth: int
+    ) -> Iterator[Part]:
         """Yields the parts of a span. `root` is /version/account of the segments. Nested manifests are read on
         demand."""
         for segment, used in manifest.cut(span):
@@ -168,35 +172,35 @@ class SloRead:
                 continue
             path = wsgi_of(root + segment.name)
             if not segment.is_manifest:
-                yield Piece(path, segment.etag, segment.size, used)
+                yield SegmentPiece(path, segment.etag, segment.size, used)
                 continue
             if depth >= DEPTH_MAX:
                 raise SegmentFailed(path, f"manifests are nested more than {DEPTH_MAX} levels deep")
             inner = self._inner(source, path, segment.etag)
             yield from self._parts(source, root, inner, used, depth + 1)
 
-    def _inner(self, source: SegmentSource, path: str, etag: str) -> Manifest:
+    def _inner(self, source: SegmentSource, path: str, etag: str) -> SloManifest:
         """Returns a nested manifest. Raises SegmentFailed unless it has the expected ETag.
 
         The nested manifests of multipart uploads are cached. They never change, every reader of the object may read
         them, and clients often read many ranges in succession.
         """
-        if not is_behind_a_bucket(path):
+        if not is_upload_path(path):
             return self._read_inner(source, path, etag)
         known = self._part_manifests.pop((path, etag), None) or self._read_inner(source, path, etag)
-        if len(self._part_manifests) >= REMEMBERED_MAX:
+        if len(self._part_manifests) >= CACHED_MANIFESTS_MAX:
             self._part_manifests.pop(next(iter(self._part_manifests)), None)
         self._part_manifests[path, etag] = known
         return known
 
-    def _read_inner(self, source: SegmentSource, path: str, etag: str) -> Manifest:
+    def _read_inner(self, source: SegmentSource, path: str, etag: str) -> SloManifest:
         """Fetches and verifies a nested manifest. Raises SegmentFailed."""
         result = source.get(path)
         if result.status != HTTPStatus.OK or not is_manifest(result.header_list):
             result.close()
             raise SegmentFailed(path, f"expected a manifest, but the response was {result.status_line}")
         try:
-            manifest = Manifest.load(result.read(STORED_BYTES_MAX))
+            manifest = SloManifest.load(result.read(STORED_BYTES_MAX))
         except BrokenManifest as error:
             raise SegmentFailed(path, str(error)) from None
         if manifest.etag != etag:
@@ -208,13 +212,15 @@ class SloRead:
         method = environ["REQUEST_METHOD"]
         if is_raw:
             environ["REQUEST_METHOD"] = "GET"  # The length of the raw form is only known once it has been built.
-            ask_for_manifests(environ, whole=True)
+            add_manifest_headers(environ, whole=True)
         result = call(self._app, environ)
         environ["REQUEST_METHOD"] = method
         if not is_manifest(result.header_list):
             start_response(result.status_line, result.header_list)
             return result.body
-        headers = {name: value for name, value in shown(result.headers, "").items() if name != "x-manifest-etag"}
+        headers = {
+            name: value for name, value in client_headers(result.headers, "").items() if name != "x-manifest-etag"
+        }
         headers["etag"] = result.headers.get("etag", "")
         if not is_raw or result.status != HTTPStatus.OK:
             headers["content-length"] = result.headers.get("content-length", "0")
@@ -223,7 +229,7 @@ class SloRead:
             headers["content-type"] = JSON
             return Response(result.status, headers, result.body)(environ, start_response)
         try:
-            body = Manifest.load(result.read(STORED_BYTES_MAX)).dump_raw()
+            body = SloManifest.load(result.read(STORED_BYTES_MAX)).dump_raw()
         except BrokenManifest as error:
             return conflict(SegmentFailed(environ["PATH_INFO"], str(error)))(environ, start_response)
         headers["etag"] = hashlib.md5(body, usedforsecurity=False).hexdigest()
@@ -241,7 +247,7 @@ def _unchanged(result: SubResponse) -> Response:
     return Response(result.status, result.headers, result.body)
 
 
-def _head_of(large: LargeObject, span: Span | None) -> Response:
+def _head_of(large: LargeObject, span: ByteSpan | None) -> Response:
     if span is None:
         return unsatisfiable(large.headers, large.size)
     headers = {"content-range": span.content_range(large.size), "content-length": str(span.size)}

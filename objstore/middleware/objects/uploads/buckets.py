@@ -15,13 +15,13 @@ from objstore.core.names import ClientPath, is_reserved, wsgi_of
 from objstore.core.uploads import BUCKET_FLAG, bucket_of, hidden_container, parse_upload
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Environ, Hidden, InfoService, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.environ import Environ, HiddenTarget, InfoService, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.subrequest import call
-from objstore.middleware.objects.uploads.cleanup import Leftovers, Unsure
-from objstore.middleware.objects.versioning.archive import Unlisted, internal
-from objstore.middleware.objects.versioning.objects import asked_id, is_enabled
+from objstore.middleware.objects.uploads.cleanup import PartCleanup, PartUseUnknown
+from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ
+from objstore.middleware.objects.versioning.objects import is_enabled, requested_id
 from objstore.wire.request import POLICY_INDEX
 
 _log = logging.getLogger("objstore.uploads")
@@ -35,11 +35,11 @@ class BucketUploads:
 
     def __init__(self, app: WSGIApp) -> None:
         self._app = app
-        self._cleanup = Leftovers(app)
+        self._cleanup = PartCleanup(app)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         method = environ["REQUEST_METHOD"]
-        hidden: Hidden | None = environ.get(keys.HIDDEN)
+        hidden: HiddenTarget | None = environ.get(keys.HIDDEN)
         path = client_path_of(environ)
         if path is None or path.container is None:
             return self._app(environ, start_response)
@@ -81,7 +81,12 @@ class BucketUploads:
         return self._cleanup.end(environ, path, self._info(environ, path), path.obj or "")(environ, start_response)
 
     def _forward_to_hidden(
-        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, hidden: Hidden
+        self,
+        environ: Environ,
+        start_response: StartResponse,
+        path: ClientPath,
+        info: ContainerInfo,
+        hidden: HiddenTarget,
     ) -> Iterable[bytes]:
         """Handles an S3 request for the hidden container. It needs permission to write to the bucket, or to list it."""
         is_list = path.obj is None and environ["REQUEST_METHOD"] == "GET"
@@ -107,11 +112,11 @@ class BucketUploads:
     def _prepare(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> Response | None:
         """Creates the hidden container and then flags the bucket. Returns an error response if either step fails."""
         hidden = _hidden_path(path)
-        created = call(self._app, internal(environ, "PUT", hidden, **{POLICY_INDEX: str(info.policy_index)}))
+        created = call(self._app, internal_environ(environ, "PUT", hidden, **{POLICY_INDEX: str(info.policy_index)}))
         created.discard()
         if created.is_success:
             bucket = wsgi_of(f"/{path.version}/{path.account}/{path.container}")
-            flagged = call(self._app, internal(environ, "POST", bucket, **{_FLAG: "true"}))
+            flagged = call(self._app, internal_environ(environ, "POST", bucket, **{_FLAG: "true"}))
             flagged.discard()
             if flagged.is_success:
                 return None
@@ -126,7 +131,7 @@ class BucketUploads:
 
         def start(status: str, headers: list[tuple[str, str]], *exc_info: object) -> object:
             if any(name.lower() == _FLAG for name, _ in headers):
-                extra = bytes_behind(environ, path, fresh=environ["REQUEST_METHOD"] == "HEAD")
+                extra = hidden_bytes(environ, path, fresh=environ["REQUEST_METHOD"] == "HEAD")
                 headers = [
                     (name, str(int(value) + extra) if name.lower() == _BYTES and value.isdigit() else value)
                     for name, value in headers
@@ -141,7 +146,7 @@ class BucketUploads:
         if response.is_success:
             try:
                 self._cleanup.clear(environ, path)
-            except Unlisted as error:
+            except IncompleteListing as error:
                 _log.warning(
                     "bucket=%r: cannot delete the uploads of the deleted bucket: %s", environ["PATH_INFO"], error
                 )
@@ -154,14 +159,14 @@ class BucketUploads:
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
         """Forwards a PUT or DELETE, and then releases the parts of the object that it replaced."""
-        if is_enabled(info) and not asked_id(environ):
+        if is_enabled(info) and not requested_id(environ):
             return self._app(environ, start_response)  # The old object remains as a version.
-        before = self._cleanup.made_by(environ, has_versions=bool(info.sysmeta.get("versions-container")))
+        before = self._cleanup.replaced_upload(environ, has_versions=bool(info.sysmeta.get("versions-container")))
         response = call(self._app, environ)
         if before is not None and response.is_success:
             try:
                 self._cleanup.release(environ, path, info, before)
-            except (Unsure, Unlisted) as error:
+            except (PartUseUnknown, IncompleteListing) as error:
                 _log.warning(
                     "path=%r upload=%s: the parts were not deleted: %s", environ["PATH_INFO"], before.upload, error
                 )
@@ -169,7 +174,7 @@ class BucketUploads:
         return response.body
 
 
-def bytes_behind(environ: Environ, path: ClientPath, *, fresh: bool) -> int:
+def hidden_bytes(environ: Environ, path: ClientPath, *, fresh: bool) -> int:
     """Returns the size of a bucket's uploads in progress and of the parts of its objects."""
     assert path.account is not None and path.container is not None
     infos: InfoService = environ[keys.INFO]

@@ -23,7 +23,7 @@ from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.core.uploads import (
     S3_ETAG,
     UPLOAD_ID,
-    State,
+    UploadState,
     hidden_container,
     is_id,
     parse_upload,
@@ -38,11 +38,11 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ, WSGIApp
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.subrequest import call
-from objstore.middleware.objects.versioning.archive import Unlisted, internal, listed, read_current
+from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, list_rows, read_current
 from objstore.middleware.objects.versioning.legacy import container_named, location_of
 from objstore.middleware.version_names import legacy_prefix, version_name, versions_container
 from objstore.runtime import green
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _CONCURRENCY = 8
 COMMIT_S = 0.5
@@ -50,12 +50,12 @@ COMMIT_S = 0.5
 _log = logging.getLogger("objstore.uploads")
 
 
-class Unsure(DomainError):
+class PartUseUnknown(DomainError):
     """It cannot currently be determined whether an object needs the parts."""
 
 
 @dataclass(frozen=True, slots=True)
-class Made:
+class UploadedObject:
     """An object that an upload created.
 
     etag: The S3 ETag, or "" if it is unknown.
@@ -67,24 +67,24 @@ class Made:
     at: Timestamp | None = None
 
 
-class Leftovers:
+class PartCleanup:
     """The cleanup of parts. `app` is the pipeline below the slo filter, which returns manifests as they are stored."""
 
     def __init__(self, app: WSGIApp) -> None:
         self._app = app
 
-    def made_by(self, environ: Environ, *, has_versions: bool) -> Made | None:
+    def replaced_upload(self, environ: Environ, *, has_versions: bool) -> UploadedObject | None:
         """Returns the object that a PUT or DELETE would replace, or None unless a multipart upload created it.
 
         has_versions: Whether the bucket has versions, in which case only the null version is replaced implicitly.
         """
         version = requested_version(environ) or ("null" if has_versions else "")
         query = f"symlink=get&version-id={quoted(version)}" if version else "symlink=get"
-        response = call(self._app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
+        response = call(self._app, internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true"))
         response.discard()
         return _uploaded_object(response.headers) if response.is_success else None
 
-    def release(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: Made) -> bool:
+    def release(self, environ: Environ, path: ClientPath, info: ContainerInfo, made: UploadedObject) -> bool:
         """Deletes the parts of an upload and returns True, unless an object under the key in `path` needs them.
 
         Raises PartUseUnknown or IncompleteListing.
@@ -104,18 +104,18 @@ class Leftovers:
         state, key, upload = parsed
         record = _path(path, hidden_container(path.container), name)
         path = path._replace(obj=key)
-        found = call(self._app, internal(environ, "HEAD", record, x_newest="true"))
+        found = call(self._app, internal_environ(environ, "HEAD", record, x_newest="true"))
         found.discard()
-        if not found.is_success and (state is State.OPEN or found.status != HTTPStatus.NOT_FOUND):
+        if not found.is_success and (state is UploadState.OPEN or found.status != HTTPStatus.NOT_FOUND):
             return plain(found.status)
-        uploaded = _uploaded_object(found.headers) or Made(upload)
-        if state is State.OPEN:
+        uploaded = _uploaded_object(found.headers) or UploadedObject(upload)
+        if state is UploadState.OPEN:
             return self._abort(environ, path, info, uploaded, record)
         try:
             if self._object_using_parts(environ, path, info, uploaded) is not None:
                 return plain(HTTPStatus.CONFLICT, "An object still uses the parts of this upload.")
             self._remove(environ, path, upload)
-        except (Unsure, Unlisted) as error:
+        except (PartUseUnknown, IncompleteListing) as error:
             _log.warning("path=%r upload=%s: the upload was not deleted: %s", environ["PATH_INFO"], upload, error)
             return plain(
                 HTTPStatus.SERVICE_UNAVAILABLE,
@@ -123,7 +123,9 @@ class Leftovers:
             )
         return plain(self._delete_record(environ, record))
 
-    def _abort(self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made, record: str) -> Response:
+    def _abort(
+        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject, record: str
+    ) -> Response:
         """Aborts an upload that is in progress.
 
         A request to complete it may still be running after its client timed out. The upload's record is therefore
@@ -140,7 +142,7 @@ class Leftovers:
                 self._remove(environ, path, uploaded.upload)
             else:
                 self._record_completion(environ, path, uploaded.upload, owner)
-        except (Unsure, Unlisted) as error:
+        except (PartUseUnknown, IncompleteListing) as error:
             # The account-upload-reaper deletes them later.
             _log.warning(
                 "path=%r upload=%s: the parts remain until the upload reaper deletes them after a day: %s",
@@ -152,7 +154,7 @@ class Leftovers:
 
     def _delete_record(self, environ: Environ, record: str) -> int:
         """Deletes the record of an upload. Returns 204 if the record is gone, or else the error status."""
-        removed = call(self._app, internal(environ, "DELETE", record))
+        removed = call(self._app, internal_environ(environ, "DELETE", record))
         removed.discard()
         is_gone = removed.is_success or removed.status == HTTPStatus.NOT_FOUND
         return HTTPStatus.NO_CONTENT if is_gone else removed.status
@@ -160,20 +162,20 @@ class Leftovers:
     def clear(self, environ: Environ, path: ClientPath) -> None:
         """Deletes the hidden container of a deleted bucket, with its contents. Raises IncompleteListing."""
         hidden = hidden_container(path.container or "")
-        names = [row["name"] for row in listed(self._app, environ, path, hidden, "")]
+        names = [row["name"] for row in list_rows(self._app, environ, path, hidden, "")]
         uploads = {name: parsed[2] for name in names if (parsed := parse_upload(name)) is not None}
         known = set(uploads.values())
         # Delete the records immediately, so that a new bucket of the same name does not inherit the uploads.
         self._delete_now(environ, path, hidden, list(uploads))
         # The parts of other uploads are already queued for the expirer.
         self._delete_later(environ, path, hidden, [name for name in names if upload_of_part(name) in known])
-        call(self._app, internal(environ, "DELETE", _path(path, hidden))).discard()
+        call(self._app, internal_environ(environ, "DELETE", _path(path, hidden))).discard()
 
     # Finding objects that need the parts
 
     def _object_using_parts(
-        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made
-    ) -> Made | None:
+        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
+    ) -> UploadedObject | None:
         """Returns an object that needs the parts, or None. Raises PartUseUnknown or IncompleteListing."""
         for container, name in self._locations(environ, path, info, uploaded):
             response = read_current(self._app, environ, _path(path, container, name), "HEAD")
@@ -183,11 +185,11 @@ class Leftovers:
                 if found is not None and found.upload == uploaded.upload:
                     return found
             elif response.status != HTTPStatus.NOT_FOUND:
-                raise Unsure(f"/{container}/{name}: {response.status_line}")
+                raise PartUseUnknown(f"/{container}/{name}: {response.status_line}")
         return None
 
     def _locations(
-        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: Made
+        self, environ: Environ, path: ClientPath, info: ContainerInfo, uploaded: UploadedObject
     ) -> Iterator[tuple[str, str]]:
         """Yields (container, object) of every location that may need the parts. Raises IncompleteListing.
 
@@ -207,22 +209,22 @@ class Leftovers:
             own = prefix + uploaded.at.normal if uploaded.at is not None else ""
         if own:
             yield kept, own  # The version may exist before its listing row does.
-        for row in listed(self._app, environ, path, kept, prefix):
+        for row in list_rows(self._app, environ, path, kept, prefix):
             etag = split(row["hash"])[1].get("s3_etag", "").strip('"')
             if etag and row["name"] != own and (not uploaded.etag or etag == uploaded.etag):
                 yield kept, row["name"]
 
     # Removal
 
-    def _record_completion(self, environ: Environ, path: ClientPath, upload: str, owner: Made) -> None:
+    def _record_completion(self, environ: Environ, path: ClientPath, upload: str, owner: UploadedObject) -> None:
         """Records that an upload is complete. Raises PartUseUnknown."""
         assert path.container is not None and path.obj is not None
-        record = _path(path, hidden_container(path.container), upload_name(State.DONE, path.obj, upload))
-        put = internal(environ, "PUT", record, **{UPLOAD_ID: upload, S3_ETAG: owner.etag})
+        record = _path(path, hidden_container(path.container), upload_name(UploadState.DONE, path.obj, upload))
+        put = internal_environ(environ, "PUT", record, **{UPLOAD_ID: upload, S3_ETAG: owner.etag})
         response = call(self._app, put)
         response.discard()
         if not response.is_success:
-            raise Unsure(f"{record!r}: {response.status_line}")
+            raise PartUseUnknown(f"{record!r}: {response.status_line}")
 
     def _remove(self, environ: Environ, path: ClientPath, upload: str) -> None:
         """Deletes the parts and the record that the upload was completed. Raises IncompleteListing."""
@@ -233,9 +235,9 @@ class Leftovers:
         else:
             container, prefix = swifts_container(path.container), swifts_prefix(path.obj, upload)
         self._delete_later(
-            environ, path, container, [row["name"] for row in listed(self._app, environ, path, container, prefix)]
+            environ, path, container, [row["name"] for row in list_rows(self._app, environ, path, container, prefix)]
         )
-        self._delete_now(environ, path, hidden, [upload_name(State.DONE, path.obj, upload)])
+        self._delete_now(environ, path, hidden, [upload_name(UploadState.DONE, path.obj, upload)])
 
     def _delete_later(self, environ: Environ, path: ClientPath, container: str, names: Sequence[str]) -> None:
         deletions: DeletionService = environ[keys.DELETIONS]
@@ -246,15 +248,15 @@ class Leftovers:
         """Deletes objects immediately. Raises IncompleteListing if any may remain."""
 
         def delete(name: str) -> bool:
-            response = call(self._app, internal(environ, "DELETE", _path(path, container, name)))
+            response = call(self._app, internal_environ(environ, "DELETE", _path(path, container, name)))
             response.discard()
             return response.is_success or response.status == HTTPStatus.NOT_FOUND
 
-        if not all(several(_CONCURRENCY, delete, names)):
-            raise Unlisted(f"not all of {len(names)} objects of {container!r} could be deleted")
+        if not all(bounded_map(_CONCURRENCY, delete, names)):
+            raise IncompleteListing(f"not all of {len(names)} objects of {container!r} could be deleted")
 
 
-def _uploaded_object(headers: Mapping[str, str]) -> Made | None:
+def _uploaded_object(headers: Mapping[str, str]) -> UploadedObject | None:
     upload = headers.get(UPLOAD_ID)
     if not upload:
         return None
@@ -262,7 +264,7 @@ def _uploaded_object(headers: Mapping[str, str]) -> Made | None:
         at = Timestamp.parse(headers.get("x-timestamp", ""))
     except InvalidTimestamp:
         at = None
-    return Made(upload, headers.get(S3_ETAG, "").strip('"'), at)
+    return UploadedObject(upload, headers.get(S3_ETAG, "").strip('"'), at)
 
 
 def _path(path: ClientPath, container: str, obj: str = "") -> str:

@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterator
 from urllib.parse import urlencode
 
-from objstore.core.http.conditional import OF_WRITES
+from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.core.row_etag import joined
@@ -28,7 +28,7 @@ from objstore.wire.object_read import ETAG_IS_AT
 from objstore.wire.request import ALLOW_RESERVED
 
 SOURCE = "VW"
-_CONDITIONS = tuple(environ_key(name) for name in OF_WRITES)
+_CONDITIONS = tuple(environ_key(name) for name in WRITE_CONDITIONS)
 _ETAG_IS_AT = environ_key(ETAG_IS_AT)
 _NOT_COPIED = frozenset(
     {
@@ -49,11 +49,11 @@ _PAGES_MAX = 1000
 _META_BYTES_MAX = 1 << 16
 
 
-class Unlisted(Exception):
+class IncompleteListing(Exception):
     """A container could not be listed completely."""
 
 
-def internal(environ: Environ, method: str, path: str, query: str = "", **headers: str) -> Environ:
+def internal_environ(environ: Environ, method: str, path: str, query: str = "", **headers: str) -> Environ:
     """Returns a pre-authorized system request, which may use reserved names.
 
     path: A WSGI string.
@@ -70,7 +70,7 @@ def internal(environ: Environ, method: str, path: str, query: str = "", **header
 
 def read_current(app: WSGIApp, environ: Environ, path: str, method: str = "GET") -> SubResponse:
     """Reads the newest copy of an object, without following a symlink."""
-    return call(app, internal(environ, method, path, "symlink=get", x_newest="true"))
+    return call(app, internal_environ(environ, method, path, "symlink=get", x_newest="true"))
 
 
 def with_guard(app: WSGIApp, environ: Environ, *, is_linked: bool) -> Environ:
@@ -87,7 +87,9 @@ def with_guard(app: WSGIApp, environ: Environ, *, is_linked: bool) -> Environ:
 
     def refusal() -> Response | None:
         query = "" if is_linked else "symlink=get"
-        response = call(app, internal(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true") | forwarded)
+        response = call(
+            app, internal_environ(environ, "HEAD", environ["PATH_INFO"], query, x_newest="true") | forwarded
+        )
         response.discard()
         if response.is_success or response.status == HTTPStatus.NOT_FOUND:
             return None if others is None else others()
@@ -114,8 +116,8 @@ def store(
     Returns the response to the PUT, with its body already consumed.
     """
     try:
-        put = internal(environ, "PUT", path, **headers)
-        carry(put, found)
+        put = internal_environ(environ, "PUT", path, **headers)
+        copy_into_put(put, found)
         if not expires:
             put.pop("HTTP_X_DELETE_AT", None)
         if is_null:
@@ -134,7 +136,7 @@ def mark_null(put: Environ, etag: str) -> None:
     put[row] = joined(put.get(row) or etag, [(NULL_PARAMETER, "true")])
 
 
-def carry(put: Environ, found: SubResponse) -> None:
+def copy_into_put(put: Environ, found: SubResponse) -> None:
     """Copies the body and all metadata of an object into the environ of a PUT."""
     headers = found.headers
     for name, value in headers.items():
@@ -155,7 +157,7 @@ def carry(put: Environ, found: SubResponse) -> None:
     put["HTTP_ETAG"] = headers.get("etag", "").strip('"')
 
 
-def listed(
+def list_rows(
     app: WSGIApp,
     environ: Environ,
     path: ClientPath,
@@ -176,16 +178,16 @@ def listed(
     if page_rows:
         query["limit"] = str(page_rows)
     for _ in range(_PAGES_MAX):
-        response = call(app, internal(environ, "GET", place, urlencode(query, errors="surrogateescape")))
+        response = call(app, internal_environ(environ, "GET", place, urlencode(query, errors="surrogateescape")))
         if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
             response.discard()
             return
         if not is_json_listing(response):
             response.close()
-            raise Unlisted(response.status_line)
+            raise IncompleteListing(response.status_line)
         rows = [row for row in json.loads(response.read(LISTING_BYTES_MAX)) if "name" in row]
         if not rows:
             return
         yield from rows
         query["marker"] = rows[-1]["name"]
-    raise Unlisted(f"more than {_PAGES_MAX} pages")
+    raise IncompleteListing(f"more than {_PAGES_MAX} pages")

@@ -25,8 +25,8 @@ from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, plain
 from objstore.http.wsgi.subrequest import call
-from objstore.middleware.listing_rows import is_json_listing, rewritten, send_listing, taken
-from objstore.middleware.objects.versioning.archive import internal
+from objstore.middleware.listing_rows import is_json_listing, pop_parameters, rewrite_listing, send_listing
+from objstore.middleware.objects.versioning.archive import internal_environ
 from objstore.middleware.objects.versioning.legacy import HISTORY, STACK, container_named, location_of
 from objstore.middleware.objects.versioning.listing import merged, show_current
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
@@ -50,7 +50,7 @@ class _Refused(Exception):
         self.response = response
 
 
-def asks_for_versions(environ: Environ) -> bool:
+def has_versioning_headers(environ: Environ) -> bool:
     """Returns whether a container PUT or POST has any versioning header."""
     return any(key in environ for key in (_ENABLED_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
 
@@ -131,7 +131,7 @@ class ContainerVersions:
         if response.is_success:
             info = environ[keys.INFO].container(environ, path.account, path.container)
             self._create_hidden(environ, path, info.policy_index)
-            post = internal(environ, "POST", environ["PATH_INFO"])
+            post = internal_environ(environ, "POST", environ["PATH_INFO"])
             self._set_enabled(post, path)
             posted = call(self._app, post)
             posted.discard()
@@ -143,7 +143,7 @@ class ContainerVersions:
 
     def _create_hidden(self, environ: Environ, path: ClientPath, policy_index: int) -> None:
         """Creates the hidden container. Raises _Refused."""
-        put = internal(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
+        put = internal_environ(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
         response = call(self._app, put)
         text = response.read(65536)
         if response.status == HTTPStatus.BAD_REQUEST:
@@ -163,10 +163,10 @@ class ContainerVersions:
         denied = denial(Request(environ))
         if denied is not None:
             return denied(environ, start_response)
-        own = call(self._app, internal(environ, "HEAD", environ["PATH_INFO"], x_newest="true"))
+        own = call(self._app, internal_environ(environ, "HEAD", environ["PATH_INFO"], x_newest="true"))
         own.discard()
         if own.is_success and own.headers.get("x-container-object-count") == "0":
-            hidden = call(self._app, internal(environ, "DELETE", _hidden_path(path)))
+            hidden = call(self._app, internal_environ(environ, "DELETE", _hidden_path(path)))
             hidden.discard()
             if hidden.status == HTTPStatus.CONFLICT:
                 return page(HTTPStatus.CONFLICT, "The container still has object versions. List them with ?versions.")(
@@ -191,7 +191,7 @@ class ContainerVersions:
         start = self._with_totals(environ, start_response, path, info)
         if environ["REQUEST_METHOD"] == "GET" and info.sysmeta.get("versions-container"):
             account, container, is_s3 = path.account or "", path.container or "", keys.S3_REQUEST in environ
-            return rewritten(
+            return rewrite_listing(
                 self._app,
                 environ,
                 start,
@@ -224,7 +224,7 @@ class ContainerVersions:
         return start
 
     def _hidden_bytes(self, environ: Environ, path: ClientPath) -> int:
-        response = call(self._app, internal(environ, "HEAD", _hidden_path(path)))
+        response = call(self._app, internal_environ(environ, "HEAD", _hidden_path(path)))
         response.discard()
         text = response.headers.get("x-container-bytes-used", "")
         return int(text) if response.is_success and text.isdigit() else 0
@@ -242,7 +242,7 @@ class ContainerVersions:
         marker, version_marker = query.get("marker", ""), query.pop("version_marker", "")
         hidden_query = _hidden_query(query, version_marker)
         query.pop("versions")
-        response = call(self._app, {**environ, "QUERY_STRING": _encoded(query), keys.TAKES_ROWS: True})
+        response = call(self._app, {**environ, "QUERY_STRING": _encoded(query), keys.ACCEPTS_ROWS: True})
         if not is_json_listing(response):
             start_response(response.status_line, response.header_list)
             return response.body
@@ -260,7 +260,7 @@ class ContainerVersions:
         for row in rows:
             if not row.get("symlink_path", True):
                 del row["symlink_path"]
-            if taken(row, (NULL_PARAMETER,)) and is_s3:
+            if pop_parameters(row, (NULL_PARAMETER,)) and is_s3:
                 row["position"], row["version_id"] = row["version_id"], NULL
         return send_listing(response, rows, environ, start_response)
 
@@ -293,7 +293,7 @@ class ContainerVersions:
         raise BadRequest("The versions could not be listed with this delimiter.")
 
     def _hidden_page(self, environ: Environ, path: ClientPath, query: dict[str, str]) -> list[Row]:
-        response = call(self._app, internal(environ, "GET", _hidden_path(path), _encoded(query)))
+        response = call(self._app, internal_environ(environ, "GET", _hidden_path(path), _encoded(query)))
         if not is_json_listing(response):
             response.discard()
             if response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):

@@ -28,9 +28,9 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.archive import with_guard
-from objstore.middleware.objects.versioning.containers import ContainerVersions, asks_for_versions
+from objstore.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
 from objstore.middleware.objects.versioning.legacy import LegacyVersions, location_of
-from objstore.middleware.objects.versioning.objects import ObjectVersions, asked_id
+from objstore.middleware.objects.versioning.objects import ObjectVersions, requested_id
 from objstore.middleware.objects.versioning.s3_objects import S3ObjectVersions
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.middleware.version_names import NULL, VERSION_ID, parse_id
@@ -68,7 +68,7 @@ class VersionedWrites:
     def _object(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo, method: str
     ) -> Iterable[bytes]:
-        is_s3, version_id = keys.S3_REQUEST in environ, asked_id(environ)
+        is_s3, version_id = keys.S3_REQUEST in environ, requested_id(environ)
         if version_id:
             keep_operation(environ)  # Below, the version id leaves the query or becomes part of the path.
         is_kept = _has_versions(info) or location_of(info) is not None
@@ -79,7 +79,9 @@ class VersionedWrites:
                 # before the body is read and before any version is created for this write.
                 refused = denial(Request(environ), info.write_acl, info)
                 if refused is None and guarded[keys.CONDITION]() is not None:
-                    resolving = with_guard(self._app, environ | {keys.SETTLES: True}, is_linked=_has_versions(info))
+                    resolving = with_guard(
+                        self._app, environ | {keys.RESOLVES_IN_DOUBT: True}, is_linked=_has_versions(info)
+                    )
                     refused = resolving[keys.CONDITION]()
                 if refused is not None:
                     return refused(environ, start_response)
@@ -128,7 +130,7 @@ class VersionedWrites:
         self, environ: Environ, start_response: StartResponse, path: ClientPath, method: str
     ) -> Iterable[bytes]:
         if method in ("PUT", "POST"):
-            if asks_for_versions(environ):
+            if has_versioning_headers(environ):
                 keep_operation(environ)  # Below, these headers become system metadata.
                 return self._containers.change(environ, start_response, path, self._info(environ, path))
         elif method in ("GET", "HEAD"):

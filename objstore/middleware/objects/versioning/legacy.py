@@ -27,7 +27,7 @@ from objstore.authz.check import denial, policy_denial
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
-from objstore.core.quota import NO_QUOTA, Room, Usage
+from objstore.core.quota import NO_QUOTA, QuotaAllowance, QuotaUsage
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -36,8 +36,14 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, plain
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.middleware.limits.quota_usage import room_in
-from objstore.middleware.objects.versioning.archive import Unlisted, internal, listed, read_current, store
+from objstore.middleware.limits.quota_usage import remaining_quota
+from objstore.middleware.objects.versioning.archive import (
+    IncompleteListing,
+    internal_environ,
+    list_rows,
+    read_current,
+    store,
+)
 from objstore.middleware.version_names import DELETED_PARAMETER, DELETED_TYPE, is_deleted, legacy_prefix
 from objstore.runtime.clock import Clock
 
@@ -147,12 +153,14 @@ class LegacyVersions:
         if _is_long(current):
             self._archive_current(environ, path, location, quota)
 
-    def _archive_quota(self, environ: Environ, path: ClientPath, location: str) -> Room:
+    def _archive_quota(self, environ: Environ, path: ClientPath, location: str) -> QuotaAllowance:
         """Returns the remaining quota of the archive container, which limits PUTs but never DELETEs."""
         container = container_named(location)
-        return NO_QUOTA if container is None else room_in(environ, path.account or "", container)
+        return NO_QUOTA if container is None else remaining_quota(environ, path.account or "", container)
 
-    def _archive_current(self, environ: Environ, path: ClientPath, location: str, quota: Room = NO_QUOTA) -> None:
+    def _archive_current(
+        self, environ: Environ, path: ClientPath, location: str, quota: QuotaAllowance = NO_QUOTA
+    ) -> None:
         """Copies the current object to the archive, if it exists. Raises _Refused."""
         found = read_current(self._app, environ, environ["PATH_INFO"])
         if found.status == HTTPStatus.NOT_FOUND:
@@ -175,7 +183,7 @@ class LegacyVersions:
 
     def _mark_deleted(self, environ: Environ, path: ClientPath, location: str) -> None:
         name = legacy_prefix(path.obj or "") + self._clock.now().normal
-        marker = internal(environ, "PUT", _path(path, location, name))
+        marker = internal_environ(environ, "PUT", _path(path, location, name))
         marker["CONTENT_TYPE"] = DELETED_TYPE
         marker[keys.CONTENT_TYPE_PARAMETERS] = DELETED_PARAMETER
         response = call(self._app, marker)
@@ -223,7 +231,7 @@ class LegacyVersions:
     def _remove(self, environ: Environ, *versions: str) -> None:
         """Deletes versions that were restored or skipped. A later DELETE skips any that cannot be deleted now."""
         for version in versions:
-            call(self._app, internal(environ, "DELETE", version)).discard()
+            call(self._app, internal_environ(environ, "DELETE", version)).discard()
 
     def _versions(self, environ: Environ, path: ClientPath, location: str) -> Iterator[Row]:
         """Yields the rows of the object's versions, newest first. Raises _Refused."""
@@ -231,8 +239,8 @@ class LegacyVersions:
         if container is None:
             return
         try:
-            yield from listed(self._app, environ, path, container, legacy_prefix(path.obj or ""), reverse=True)
-        except Unlisted:
+            yield from list_rows(self._app, environ, path, container, legacy_prefix(path.obj or ""), reverse=True)
+        except IncompleteListing:
             raise _Refused(_unavailable("The versions could not be listed.")) from None
 
 
@@ -240,7 +248,7 @@ def _check_policy(environ: Environ, version: str) -> None:
     """Restoring a version reads it, writes the object and deletes the version. A policy may deny each of these. Raises
     _Refused."""
     for method, path in (("GET", version), ("PUT", environ["PATH_INFO"]), ("DELETE", version)):
-        denied = policy_denial(Request(internal(environ, method, path)))
+        denied = policy_denial(Request(internal_environ(environ, method, path)))
         if denied is not None:
             raise _Refused(denied)
 
@@ -269,11 +277,13 @@ def _is_long(response: SubResponse) -> bool:
     return _size_of(response) > _LONG_COPY_BYTES
 
 
-def _check_quota(quota: Room, current: SubResponse) -> None:
+def _check_quota(quota: QuotaAllowance, current: SubResponse) -> None:
     """Raises _Refused if a copy of the object would exceed the quota of the archive container."""
-    if not quota.takes(Usage(_size_of(current), 1)):
+    if not quota.takes(QuotaUsage(_size_of(current), 1)):
         current.close()
-        reason = replace(quota, names=("quota of the container for versions",)).refusal(Usage(_size_of(current), 1))
+        reason = replace(quota, names=("quota of the container for versions",)).refusal(
+            QuotaUsage(_size_of(current), 1)
+        )
         raise _Refused(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, reason))
 
 

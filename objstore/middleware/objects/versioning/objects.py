@@ -42,13 +42,13 @@ from objstore.middleware.objects.symlink import (
     SYS_ETAG,
     SYS_TARGET,
     VERSION_PATH,
-    Link,
     RowEtags,
+    SymlinkTarget,
     row_etags,
     row_etags_of,
     store_link,
 )
-from objstore.middleware.objects.versioning.archive import SOURCE, internal, mark_null, read_current, store
+from objstore.middleware.objects.versioning.archive import SOURCE, internal_environ, mark_null, read_current, store
 from objstore.middleware.version_names import (
     DELETED_PARAMETER,
     DELETED_TYPE,
@@ -84,7 +84,7 @@ _OBJECT_STATUSES = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Version:
+class StoredVersion:
     """A stored version, as its link describes it. `etag` and `size` are those of the stored bytes, even for a
     manifest."""
 
@@ -100,7 +100,7 @@ class Version:
 
 
 @dataclass(frozen=True, slots=True)
-class Current:
+class CurrentObject:
     """The state of an object under its own name.
 
     version: The version that its link points to, or None if it is not such a link.
@@ -117,7 +117,7 @@ class Current:
         return self.is_there and self.version is None
 
 
-class Refused(Exception):
+class VersioningRefused(Exception):
     def __init__(self, response: Response) -> None:
         super().__init__(response.status)
         self.response = response
@@ -132,14 +132,14 @@ class ObjectVersions:
         self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
     ) -> Iterable[bytes]:
         try:
-            version_id = asked_id(environ)
+            version_id = requested_id(environ)
             respond = {
                 "GET": self._read, "HEAD": self._read, "PUT": self._put, "POST": self._post, "DELETE": self._delete
             }[environ["REQUEST_METHOD"]]  # fmt: skip
             return respond(environ, start_response, path, info, version_id)
         except BadRequest as error:
             return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
-        except Refused as refused:
+        except VersioningRefused as refused:
             return refused.response(environ, start_response)
 
     # Reading
@@ -194,8 +194,8 @@ class ObjectVersions:
         response.discard()
         try:
             linked = self.link(environ, path, self._version(data, path, at, response), following(at))
-        except Refused:
-            self.remove(internal(environ, "DELETE", version_path(path, at))).discard()
+        except VersioningRefused:
+            self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             raise
         headers = [pair for pair in response.header_list if pair[0].lower() != "content-length"]
         if linked.is_success:
@@ -210,13 +210,13 @@ class ObjectVersions:
         if at is None:
             raise BadRequest("The null version cannot be restored, because it is either current or does not exist.")
         if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
-            raise Refused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
+            raise VersioningRefused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
         self._authorize(environ, info)
         # Every reader of the object will see the version's content, so the client must be allowed to read it.
         _check_side_effect({**at_version(environ, path, at), "REQUEST_METHOD": "GET"}, info.read_acl)
         version = self.stored(environ, path, at)
         if version is None or version.is_marker:
-            raise Refused(_text(HTTPStatus.NOT_FOUND, "The specified version does not exist"))
+            raise VersioningRefused(_text(HTTPStatus.NOT_FOUND, "The specified version does not exist"))
         linked = self.link(environ, path, version, following(self._clock.now()))
         if not linked.is_success:
             return Response(linked.status, linked.headers, linked.body)(environ, start_response)
@@ -236,7 +236,7 @@ class ObjectVersions:
                 # A DELETE would keep this object as a version, but its expiry destroys it.
                 _check_side_effect(null_version_deletion(environ), info.write_acl)
         response = call(self._app, environ)
-        link = Link.of(response.headers, path)
+        link = SymlinkTarget.of(response.headers, path)
         if response.status == HTTPStatus.TEMPORARY_REDIRECT and link is not None and link.is_own_version(path):
             response.discard()
             version = _redirected(environ, wsgi_of(link.path(path.version)), is_authorized=True)
@@ -259,7 +259,7 @@ class ObjectVersions:
         environ["HTTP_X_TIMESTAMP"] = following(at).internal
         response = call(self._app, environ)
         if response.status in _NOT_STORED:
-            self.remove(internal(environ, "DELETE", version_path(path, at))).discard()
+            self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             start_response(response.status_line, response.header_list)
             return response.body
         start_response(response.status_line, [*response.header_list, (VERSION_ID, at.normal)])
@@ -284,10 +284,10 @@ class ObjectVersions:
             return denied(environ, start_response)
         if current == at:
             # Remove the link first. A version without a link can still be listed, but a dangling link is an error.
-            unlinked = call(self._app, internal(environ, "DELETE", environ["PATH_INFO"]))
+            unlinked = call(self._app, internal_environ(environ, "DELETE", environ["PATH_INFO"]))
             unlinked.discard()
             if not (unlinked.is_success or unlinked.status == HTTPStatus.NOT_FOUND):
-                raise Refused(unavailable("The current version could not be unlinked."))
+                raise VersioningRefused(unavailable("The current version could not be unlinked."))
             shown[CURRENT_ID] = NULL
         response = self.remove(version)
         start_response(response.status_line, [*response.header_list, *shown.items()])
@@ -301,7 +301,7 @@ class ObjectVersions:
         Raises VersioningRefused.
         """
         at = self._clock.now()
-        marker = internal(environ, "PUT", version_path(path, at), x_timestamp=at.internal)
+        marker = internal_environ(environ, "PUT", version_path(path, at), x_timestamp=at.internal)
         marker["CONTENT_TYPE"] = DELETED_TYPE
         marker[keys.CONTENT_TYPE_PARAMETERS] = DELETED_PARAMETER
         if is_null:
@@ -309,7 +309,7 @@ class ObjectVersions:
         written = call(self._app, marker)
         written.discard()
         if not written.is_success:
-            raise Refused(unavailable("The delete marker could not be stored."))
+            raise VersioningRefused(unavailable("The delete marker could not be stored."))
         return at
 
     def remove(self, environ: Environ) -> SubResponse:
@@ -323,7 +323,7 @@ class ObjectVersions:
         """
         denied = denial(Request(environ), info.write_acl)
         if denied is not None:
-            raise Refused(denied)
+            raise VersioningRefused(denied)
 
     def _keep_current(self, environ: Environ, path: ClientPath) -> None:
         """Copies the current object to a version unless it is one. Raises VersioningRefused if that is not
@@ -335,21 +335,21 @@ class ObjectVersions:
             return
         if found.status != HTTPStatus.OK:
             found.close()
-            raise Refused(unavailable("The current object could not be read."))
+            raise VersioningRefused(unavailable("The current object could not be read."))
         try:
             at = Timestamp.parse(headers.get("x-timestamp", ""))
         except InvalidTimestamp:
             found.close()
-            raise Refused(unavailable("The current object has no timestamp.")) from None
+            raise VersioningRefused(unavailable("The current object has no timestamp.")) from None
         # Expiry applies only to the current object. Like a DELETE, it leaves the versions in place.
         stored = store(
             self._app, environ, found, version_path(path, at), expires=False,
             is_null=keys.S3_REQUEST in environ, x_timestamp=at.internal,
         )  # fmt: skip
         if not stored.is_success:
-            raise Refused(unavailable("The current object could not be kept as a version."))
+            raise VersioningRefused(unavailable("The current object could not be kept as a version."))
 
-    def stored(self, environ: Environ, path: ClientPath, at: Timestamp) -> Version | None:
+    def stored(self, environ: Environ, path: ClientPath, at: Timestamp) -> StoredVersion | None:
         """Returns a stored version or delete marker, or None. Raises VersioningRefused if it cannot be read."""
         response = read_current(self._app, environ, version_path(path, at), "HEAD")
         response.discard()
@@ -357,12 +357,12 @@ class ObjectVersions:
         if response.status == HTTPStatus.NOT_FOUND:
             return None
         if response.status != HTTPStatus.OK:
-            raise Refused(unavailable("The version could not be read."))
+            raise VersioningRefused(unavailable("The version could not be read."))
         etag = headers.get("x-symlink-target-etag") or headers.get("etag", "").strip('"')
         size = int(headers.get("content-length", "0"))
-        return Version(at, etag, size, headers.get("content-type", ""), row_etags_of(headers))
+        return StoredVersion(at, etag, size, headers.get("content-type", ""), row_etags_of(headers))
 
-    def _version(self, data: Environ, path: ClientPath, at: Timestamp, response: SubResponse) -> Version:
+    def _version(self, data: Environ, path: ClientPath, at: Timestamp, response: SubResponse) -> StoredVersion:
         """Returns the version that a successful PUT stored, from the values that the pipeline left in its environ."""
         etag = data.get(environ_key(SYS_ETAG)) or response.headers.get("etag", EMPTY_ETAG).strip('"')
         size, content_type = data.get("CONTENT_LENGTH", ""), data.get("CONTENT_TYPE", "")
@@ -370,10 +370,10 @@ class ObjectVersions:
             head = read_current(self._app, data, version_path(path, at), "HEAD")
             head.discard()
             size = head.headers.get("content-length", "0")
-        return Version(at, etag, int(size), content_type, row_etags(data.get(environ_key(OVERRIDE_ETAG), "")))
+        return StoredVersion(at, etag, int(size), content_type, row_etags(data.get(environ_key(OVERRIDE_ETAG), "")))
 
     def link(
-        self, environ: Environ, path: ClientPath, version: Version, stamp: Timestamp, *, keeps: bool = True
+        self, environ: Environ, path: ClientPath, version: StoredVersion, stamp: Timestamp, *, keeps: bool = True
     ) -> SubResponse:
         """Makes a version current by writing the link.
 
@@ -384,7 +384,7 @@ class ObjectVersions:
         Raises VersioningRefused if no server has stored the link.
         """
         assert path.container is not None and path.obj is not None
-        put = internal(environ, "PUT", environ["PATH_INFO"], x_timestamp=stamp.internal)
+        put = internal_environ(environ, "PUT", environ["PATH_INFO"], x_timestamp=stamp.internal)
         for key in _LINK_KEYS if keeps else ():
             if key in environ:
                 put[key] = environ[key]
@@ -401,7 +401,7 @@ class ObjectVersions:
         def keep_current() -> Response | None:
             try:
                 self._keep_current(environ, path)
-            except Refused as refused:
+            except VersioningRefused as refused:
                 failures.append(refused.response)
                 return refused.response
             return None
@@ -411,20 +411,20 @@ class ObjectVersions:
         response = call(self._app, put)
         text = response.read(65536)
         if failures or response.status in _NOT_STORED:
-            raise Refused(Response(response.status, response.headers, text))
+            raise VersioningRefused(Response(response.status, response.headers, text))
         response.body = (text,)
         return response
 
-    def current(self, environ: Environ, path: ClientPath) -> Current:
+    def current(self, environ: Environ, path: ClientPath) -> CurrentObject:
         """Returns the state of the object under its own name. Raises VersioningRefused if it cannot be read."""
         response = read_current(self._app, environ, environ["PATH_INFO"], "HEAD")
         response.discard()
         if response.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
-            raise Refused(unavailable("The current version could not be determined."))
-        link = Link.of(_as_stored(response.headers), path)
+            raise VersioningRefused(unavailable("The current version could not be determined."))
+        link = SymlinkTarget.of(_as_stored(response.headers), path)
         found = link.version_id(path) if link is not None else ""
         timestamp = response.headers.get(CHANGED)
-        return Current(
+        return CurrentObject(
             response.status == HTTPStatus.OK,
             Timestamp.parse(found) if found else None,
             Timestamp.parse(timestamp) if timestamp else ZERO,
@@ -435,7 +435,7 @@ def is_enabled(info: ContainerInfo) -> bool:
     return is_true(info.sysmeta.get("versions-enabled"))
 
 
-def asked_id(environ: Environ) -> str:
+def requested_id(environ: Environ) -> str:
     """Returns the version-id of a request, or ''."""
     return requested_version(environ)
 
@@ -449,7 +449,7 @@ def _check_side_effect(environ: Environ, acl: str | None) -> None:
     """Raises VersioningRefused unless the client may perform this side effect of its request."""
     denied = side_effect_denial(Request(environ), acl)
     if denied is not None:
-        raise Refused(denied)
+        raise VersioningRefused(denied)
 
 
 def version_path(path: ClientPath, at: Timestamp) -> str:
@@ -500,7 +500,7 @@ def _version_of(headers: dict[str, str], path: ClientPath) -> str | None:
     """Returns the id of the version that a response is for, or None if the object is not a link to a version."""
     followed = headers.get(VERSION_PATH)
     if followed is None:
-        link = Link.of(_as_stored(headers), path)
+        link = SymlinkTarget.of(_as_stored(headers), path)
         if link is None or not link.is_own_version(path):
             return None
         name = link.obj

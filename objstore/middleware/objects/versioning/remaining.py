@@ -11,7 +11,7 @@ from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import Environ, WSGIApp
-from objstore.middleware.objects.versioning.archive import listed
+from objstore.middleware.objects.versioning.archive import list_rows
 from objstore.middleware.objects.versioning.legacy import HISTORY, container_named, location_of
 from objstore.middleware.objects.versioning.objects import is_enabled
 from objstore.middleware.version_names import NULL, legacy_prefix, parse_id, version_name, versions_container
@@ -50,7 +50,7 @@ def other_versions(app: WSGIApp, environ: Environ, path: ClientPath, info: Conta
         if named is None:
             return
         gone, container, prefix, reverse = None, named, legacy_prefix(path.obj or ""), True
-    for row in listed(app, environ, path, container, prefix, reverse=reverse):
+    for row in list_rows(app, environ, path, container, prefix, reverse=reverse):
         name = f"/{container}/{row['name']}"
         if name != gone:
             yield name

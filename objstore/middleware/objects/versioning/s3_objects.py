@@ -31,14 +31,14 @@ from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.middleware.objects.versioning.archive import Unlisted, internal, listed
+from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, list_rows
 from objstore.middleware.objects.versioning.objects import (
     ObjectVersions,
-    Refused,
-    Version,
-    asked_id,
+    StoredVersion,
+    VersioningRefused,
     at_version,
     is_enabled,
+    requested_id,
     unavailable,
     version_path,
     without_id,
@@ -84,7 +84,7 @@ class S3ObjectVersions:
     ) -> Iterable[bytes]:
         method = environ["REQUEST_METHOD"]
         try:
-            version_id = asked_id(environ)
+            version_id = requested_id(environ)
             if method in ("GET", "HEAD"):
                 response = self._read(environ, path, info, version_id)
             elif method == "DELETE":
@@ -101,7 +101,7 @@ class S3ObjectVersions:
                 return self._versions(environ, start_response, path, info)
         except BadRequest as error:
             return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
-        except Refused as refused:
+        except VersioningRefused as refused:
             return refused.response(environ, start_response)
         start_response(response.status_line, response.header_list)
         return response.body
@@ -121,7 +121,7 @@ class S3ObjectVersions:
         if response.status != HTTPStatus.NOT_FOUND:
             return _with_version(response, NULL) if is_true(response.headers.get(NULL_MARK)) else response
         newest = None
-        with suppress(Refused):  # The response is 404 whether or not a delete marker can be found.
+        with suppress(VersioningRefused):  # The response is 404 whether or not a delete marker can be found.
             newest = next(self._stored(environ, path, _FIRST_ROWS), None)
         is_marker = newest is not None and newest.is_marker
         return _with_version(response, newest.id if newest is not None and is_marker else "", is_marker=is_marker)
@@ -147,7 +147,7 @@ class S3ObjectVersions:
             return call(self._app, {**environ, "QUERY_STRING": without_id(environ)})
         version = self._versions.stored(environ, path, at)
         if version is not None and version.is_marker:
-            raise Refused(denial(Request(environ), info.write_acl) or page(HTTPStatus.METHOD_NOT_ALLOWED))
+            raise VersioningRefused(denial(Request(environ), info.write_acl) or page(HTTPStatus.METHOD_NOT_ALLOWED))
         return call(self._app, at_version(environ, path, at))
 
     # Writing while versioning is suspended
@@ -165,7 +165,7 @@ class S3ObjectVersions:
             return _with_version(response, response.headers.get(VERSION_ID.lower(), ""), is_marker=_is_done(response))
         denied = denial(Request(environ), info.write_acl)
         if denied is not None:
-            raise Refused(denied)
+            raise VersioningRefused(denied)
         before = self._versions.current(environ, path)
         at = self._versions.store_marker(environ, path, is_null=True)
         response = call(self._app, {**environ, "HTTP_X_TIMESTAMP": following(at).internal})
@@ -175,10 +175,10 @@ class S3ObjectVersions:
 
     def _remove_null(self, environ: Environ, path: ClientPath, *, but: Timestamp | None = None) -> None:
         """Deletes the previous null version, after the new one has been stored. If that fails, the newer one counts."""
-        with suppress(Refused):
+        with suppress(VersioningRefused):
             at = self._null(environ, path, but=but)
             if at is not None:
-                self._versions.remove(internal(environ, "DELETE", version_path(path, at))).discard()
+                self._versions.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
 
     # Deleting versions
 
@@ -191,10 +191,10 @@ class S3ObjectVersions:
         is_marker = version is not None and version.is_marker
         self._promote_previous(environ, path, at, is_marker=is_marker)
         if at is not None:
-            removed = self._versions.remove(internal(environ, "DELETE", version_path(path, at)))
+            removed = self._versions.remove(internal_environ(environ, "DELETE", version_path(path, at)))
             removed.discard()
             if not _is_done(removed):
-                raise Refused(unavailable("The version could not be removed."))
+                raise VersioningRefused(unavailable("The version could not be removed."))
             # A concurrent deletion of the next newer version may have made this one current.
             self._promote_previous(environ, path, at, is_marker=False)
         return _with_version(call(Response(HTTPStatus.NO_CONTENT), environ), version_id, is_marker=is_marker)
@@ -233,19 +233,21 @@ class S3ObjectVersions:
                 return
             linked = self._versions.link(environ, path, before, timestamp, keeps=False)
             if not linked.is_success:
-                raise Refused(unavailable("The previous version could not be made current."))
+                raise VersioningRefused(unavailable("The previous version could not be made current."))
             if linked.status == HTTPStatus.CREATED and self._versions.stored(environ, path, before.at) is not None:
                 return
             if linked.status == HTTPStatus.CREATED:
                 gone.add(before.at)
             gone.discard(None)  # From here on, an unversioned object under this name is a new write.
-        raise Refused(unavailable("Other requests are changing the object concurrently."))
+        raise VersioningRefused(unavailable("Other requests are changing the object concurrently."))
 
     def _remove_link(self, environ: Environ, timestamp: Timestamp) -> None:
-        response = call(self._app, internal(environ, "DELETE", environ["PATH_INFO"], x_timestamp=timestamp.internal))
+        response = call(
+            self._app, internal_environ(environ, "DELETE", environ["PATH_INFO"], x_timestamp=timestamp.internal)
+        )
         response.discard()
         if not (_is_done(response) or response.status == HTTPStatus.CONFLICT):
-            raise Refused(unavailable("The current version could not be unlinked."))
+            raise VersioningRefused(unavailable("The current version could not be unlinked."))
 
     # Looking up stored versions
 
@@ -260,10 +262,10 @@ class S3ObjectVersions:
         if at is None and not self._versions.current(environ, path).is_plain:
             at = self._null(environ, path)
             if at is None:
-                raise Refused(denial(Request(environ), acl) or page(HTTPStatus.NOT_FOUND))
+                raise VersioningRefused(denial(Request(environ), acl) or page(HTTPStatus.NOT_FOUND))
         return at
 
-    def _newest(self, environ: Environ, path: ClientPath, gone: set[Timestamp | None]) -> Version | None:
+    def _newest(self, environ: Environ, path: ClientPath, gone: set[Timestamp | None]) -> StoredVersion | None:
         """Returns the newest version or delete marker that still exists. A listing row can briefly outlive its
         version."""
         for row in self._stored(environ, path, _FIRST_ROWS):
@@ -281,12 +283,12 @@ class S3ObjectVersions:
         """Yields the object's versions, newest first. Raises VersioningRefused if they cannot be listed."""
         container = versions_container(path.container or "")
         try:
-            for row in listed(self._app, environ, path, container, f"\0{path.obj}\0", page_rows=page_rows):
+            for row in list_rows(self._app, environ, path, container, f"\0{path.obj}\0", page_rows=page_rows):
                 found = parse_version_name(row["name"])
                 if found is not None:
                     yield _Stored(Timestamp.parse(found[1]), is_null(row), is_deleted(row.get("content_type", "")))
-        except Unlisted:
-            raise Refused(unavailable("The versions could not be listed.")) from None
+        except IncompleteListing:
+            raise VersioningRefused(unavailable("The versions could not be listed.")) from None
 
 
 def is_null(row: Row) -> bool:

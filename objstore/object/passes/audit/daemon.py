@@ -36,11 +36,11 @@ from objstore.core.errors import DeviceUnavailable, InsufficientStorage, LockTim
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.context import Surroundings
-from objstore.daemon.pace import Pace
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.object.passes.audit.settings import TOMBSTONE_LIFE_S, ObjectAuditorSettings
-from objstore.object.passes.audit.state import Progress, load, state_path
+from objstore.object.passes.audit.state import AuditProgress, load, state_path
 from objstore.object.passes.watchers import (
     DELETE,
     QUARANTINE,
@@ -56,16 +56,16 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.client_checksum import ClientChecksum, client_checksum, has_witness
+from objstore.storage.client_checksum import ClientChecksum, client_checksum, has_server_checksum
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files import metadata
-from objstore.storage.files.audit import Damaged, data_size, examine, remove_rsync_temporaries
+from objstore.storage.files.audit import AuditFailure, data_size, examine, remove_rsync_temporaries
 from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.resolve import data_name
 from objstore.storage.files.temporaries import old_temporaries, remove_old
-from objstore.storage.integrity import body_verdict, client_verdict
+from objstore.storage.integrity import body_problem, client_checksum_problem
 
 READ_AT_ONCE_BYTES = 4 << 20
 """The number of bytes that a thread reads between two checks of the rate limit."""
@@ -78,7 +78,7 @@ _HEX = frozenset("0123456789abcdef")
 _log = logging.getLogger("objstore.object.auditor")
 
 
-class Mode(Enum):
+class AuditMode(Enum):
     """The type of scan. Its value appears in the names of state files and recon entries."""
 
     ALL = "ALL"
@@ -86,20 +86,20 @@ class Mode(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class AuditJob(Job):
+class PartitionAuditJob(PassJob):
     """The audit of one partition.
 
     problem: An error in the state file through which the job was found. It is logged when the job runs.
     """
 
-    mode: Mode
+    mode: AuditMode
     policy_index: int
     partition: str
     problem: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class SweepJob(Job):
+class SweepJob(PassJob):
     """The removal of old temporary files from one drive.
 
     paths: The old files in the drive's tmp directories.
@@ -138,25 +138,27 @@ class ObjectAuditor:
         self._have_watchers_begun = False
         self._shuffle = shuffle
         self._threads = DeviceThreads(settings.threads_per_disk, devices.root)
-        self._progress: dict[tuple[str, int, Mode], Progress] = {}
-        self._paces: dict[tuple[str, str], Pace] = {}
-        self._counts = {mode: Counter[str]() for mode in Mode}
+        self._progress: dict[tuple[str, int, AuditMode], AuditProgress] = {}
+        self._paces: dict[tuple[str, str], Pacer] = {}
+        self._counts = {mode: Counter[str]() for mode in AuditMode}
 
     # Job discovery
 
-    def jobs(self, scope: Scope) -> Iterator[AuditJob | SweepJob]:
-        self._counts = {mode: Counter[str]() for mode in Mode}
+    def jobs(self, scope: PassScope) -> Iterator[PartitionAuditJob | SweepJob]:
+        self._counts = {mode: Counter[str]() for mode in AuditMode}
         self._progress = {}
         self._have_watchers_begun = False
         if self._settings.temporary_age and scope.partitions is None:
             yield from self._sweeps(scope)
-        modes = [Mode.ALL] if not self._settings.zero_byte_files_per_second else [Mode.EMPTY_ONES, Mode.ALL]
+        modes = (
+            [AuditMode.ALL] if not self._settings.zero_byte_files_per_second else [AuditMode.EMPTY_ONES, AuditMode.ALL]
+        )
         for mode in modes:
             for device in self._devices.names():
                 if scope.has_device(device):
                     yield from self._jobs_of(device, mode, scope)
 
-    def _sweeps(self, scope: Scope) -> Iterator[SweepJob]:
+    def _sweeps(self, scope: PassScope) -> Iterator[SweepJob]:
         """Yields a job for every drive that has old temporary files."""
         now, age_s = self._clock.now(), self._settings.temporary_age
         for device in filter(scope.has_device, self._devices.names()):
@@ -173,7 +175,7 @@ class ObjectAuditor:
                 if paths:
                     yield SweepJob(key, device, tuple(paths))
 
-    def _jobs_of(self, device: str, mode: Mode, scope: Scope) -> Iterator[AuditJob]:
+    def _jobs_of(self, device: str, mode: AuditMode, scope: PassScope) -> Iterator[PartitionAuditJob]:
         for policy in self._policies:
             if not scope.has_policy(policy.index):
                 continue
@@ -189,19 +191,19 @@ class ObjectAuditor:
                 self._shuffle(partitions)
             if scope.partitions is None:
                 path = state_path(directory, mode.value)
-                self._progress[device, policy.index, mode] = Progress(
+                self._progress[device, policy.index, mode] = AuditProgress(
                     self._fs, path, partitions, self._clock.monotonic()
                 )
             problem = loaded.problem
             for partition in partitions:
                 if scope.has_partition(int(partition)):
                     key = f"{device}/{policy.directory('objects')}/{partition}/{mode.value}"
-                    yield AuditJob(key, device, mode, policy.index, partition, problem)
+                    yield PartitionAuditJob(key, device, mode, policy.index, partition, problem)
                     problem = ""
 
     # Job execution
 
-    def run(self, job: AuditJob | SweepJob) -> Counts:
+    def run(self, job: PartitionAuditJob | SweepJob) -> Counts:
         return self._sweep(job) if isinstance(job, SweepJob) else self._audit_partition(job)
 
     def _sweep(self, job: SweepJob) -> Counts:
@@ -212,13 +214,13 @@ class ObjectAuditor:
         now, age_s = self._clock.now(), self._settings.temporary_age
         return {SWEPT: self._threads.run(job.device, remove_old, self._fs, job.paths, now, age_s)}
 
-    def _audit_partition(self, job: AuditJob) -> Counts:
+    def _audit_partition(self, job: PartitionAuditJob) -> Counts:
         if job.problem:
             _log.warning("%s", job.problem)
         if not self._have_watchers_begun:
             self._have_watchers_begun = True
             for watcher in self._watchers:
-                watcher.start(Mode.ALL.value)
+                watcher.start(AuditMode.ALL.value)
         counts: Counter[str] = Counter()
         for suffix, hash_hex in self._listed(job, counts):
             address = ObjectAddress(job.device, job.partition, job.policy_index, "", hash_hex)
@@ -251,7 +253,7 @@ class ObjectAuditor:
             for mode, counts in self._counts.items()
         }
 
-    def _listed(self, job: AuditJob, counts: Counter[str]) -> list[tuple[str, str]]:
+    def _listed(self, job: PartitionAuditJob, counts: Counter[str]) -> list[tuple[str, str]]:
         """Returns the suffix and hash of every hash directory of a partition that can be listed."""
         try:
             path = DeviceLayout(self._devices.path(job.device)).partition(job.policy_index, job.partition)
@@ -263,17 +265,17 @@ class ObjectAuditor:
             self._count_error(counts, job, problem)
         return found
 
-    def _audit(self, address: ObjectAddress, mode: Mode, counts: Counter[str]) -> None:
+    def _audit(self, address: ObjectAddress, mode: AuditMode, counts: Counter[str]) -> None:
         self._wait(address.device, mode)
         directory = DeviceLayout(self._devices.path(address.device)).object(address)
-        if mode is Mode.EMPTY_ONES:
+        if mode is AuditMode.EMPTY_ONES:
             if self._threads.run(address.device, data_size, directory) != 0:
                 return
         elif self._settings.rsync_tempfile_timeout:
             counts[REMOVED] += self._threads.run(address.device, self._clear, directory)
         try:
             stored = self._threads.run(address.device, examine, self._fs, self._secrets, directory, address)
-        except Damaged as error:
+        except AuditFailure as error:
             self._quarantine(address, error.data.timestamp, error.reason, counts)
             return
         if isinstance(stored, Absent):
@@ -286,7 +288,7 @@ class ObjectAuditor:
             self._quarantine(stored.address, stored.data_timestamp, reason, counts)
             return
         counts[PASSED] += 1
-        if mode is Mode.ALL:
+        if mode is AuditMode.ALL:
             self._count_size(stored.size, counts)
             self._threads.run(address.device, self._complete, f"{directory}/{data_name(stored.data_timestamp)}")
             self._run_watchers(stored, directory, counts)
@@ -303,13 +305,13 @@ class ObjectAuditor:
             self._wait_for_bytes(device, read_bytes)
         if reader.size != stored.size:
             return f"the body ends after {reader.size} of {stored.size} bytes"
-        problem = body_verdict(stored.headers, md5_hex=reader.md5_hex, crc32c=reader.crc32c)
+        problem = body_problem(stored.headers, md5_hex=reader.md5_hex, crc32c=reader.crc32c)
         return problem or self._check_client_checksum(stored, reader.client_checksum)
 
     def _check_client_checksum(self, stored: StoredObject, found: ClientChecksum | None) -> str | None:
         """Returns a defect if the S3 client's checksum does not match and is the only evidence about the body."""
-        problem = client_verdict(stored.headers, found)
-        if problem is None or not has_witness(stored.headers):
+        problem = client_checksum_problem(stored.headers, found)
+        if problem is None or not has_server_checksum(stored.headers):
             return problem
         # The stored bytes are intact and the same on all replicas, so quarantine would remove every copy.
         _log.error("object=%r device=%s: %s; the object is kept", stored.address.name, stored.address.device, problem)
@@ -376,7 +378,7 @@ class ObjectAuditor:
             counts["size_over" if limit is None else f"size_to_{limit}"] += 1
 
     @staticmethod
-    def _count_error(counts: Counter[str], about: AuditJob | ObjectAddress, error: Exception) -> None:
+    def _count_error(counts: Counter[str], about: PartitionAuditJob | ObjectAddress, error: Exception) -> None:
         counts[ERRORS] += 1
         counts[FAILURES] += 1
         what = about.hash_hex if isinstance(about, ObjectAddress) else "-"
@@ -388,7 +390,7 @@ class ObjectAuditor:
             error,
         )
 
-    def _tick(self, job: AuditJob) -> None:
+    def _tick(self, job: PartitionAuditJob) -> None:
         progress = self._progress.get((job.device, job.policy_index, job.mode))
         now_s = self._clock.monotonic()
         if progress is None or not progress.done(job.partition, now_s):
@@ -398,14 +400,16 @@ class ObjectAuditor:
         except OSError as error:
             _log.warning("device=%s: cannot save the auditor's progress: %s", job.device, error)
 
-    def _wait(self, device: str, mode: Mode) -> None:
-        per_second = self._settings.files_per_second if mode is Mode.ALL else self._settings.zero_byte_files_per_second
-        self._pause(self._paces.setdefault((device, mode.value), Pace(per_second)), 1)
+    def _wait(self, device: str, mode: AuditMode) -> None:
+        per_second = (
+            self._settings.files_per_second if mode is AuditMode.ALL else self._settings.zero_byte_files_per_second
+        )
+        self._pause(self._paces.setdefault((device, mode.value), Pacer(per_second)), 1)
 
     def _wait_for_bytes(self, device: str, count: int) -> None:
-        self._pause(self._paces.setdefault((device, BYTES), Pace(self._settings.bytes_per_second)), count)
+        self._pause(self._paces.setdefault((device, BYTES), Pacer(self._settings.bytes_per_second)), count)
 
-    def _pause(self, pace: Pace, amount: int) -> None:
+    def _pause(self, pace: Pacer, amount: int) -> None:
         pace.charge(self._clock.monotonic(), amount)
         if (seconds := pace.wait_s(self._clock.monotonic())) > 0:
             green.sleep(seconds)
@@ -474,7 +478,7 @@ def _names(path: str, length: int, errors: list[OSError]) -> list[str]:
 
 
 @reads(ObjectAuditorSettings)
-def factory(surroundings: Surroundings[ObjectAuditorSettings]) -> ObjectAuditor:
+def factory(surroundings: DaemonContext[ObjectAuditorSettings]) -> ObjectAuditor:
     """Builds the auditor. Raises ConfigError if a watcher is not installed or rejects its options."""
     settings, cluster = surroundings.settings, surroundings.cluster
     context = WatcherContext(cluster.swift_dir, surroundings.devices.root, cluster.secrets, surroundings.clock)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, decimal, names, number, setting
-from objstore.daemon.settings import LEISURELY, WORKERS_DOC, WORKERS_MAX, DaemonSettings
+from objstore.config.settings import SettingType, decimal, names, number, setting
+from objstore.daemon.settings import LOW_CPU_SETTINGS, WORKERS_DOC, WORKERS_MAX, DaemonSettings
 
 RSYNC_LEFTOVER_S = 86_400.0
 TEMPORARY_AGE_S_MIN = 3600.0
@@ -38,8 +38,8 @@ def _sizes(text: str) -> tuple[int, ...]:
     return tuple(sizes)
 
 
-_age_or_auto = Kind(_age, "auto, or seconds; 0 leaves them alone")
-_byte_sizes = Kind(_sizes, "numbers of bytes separated by commas")
+_age_or_auto = SettingType(_age, "auto, or seconds; 0 leaves them alone")
+_byte_sizes = SettingType(_sizes, "numbers of bytes separated by commas")
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class ObjectAuditorSettings(DaemonSettings):
     first."""
 
     OF_NEW_CLUSTER = {"interval": "3600"}
-    OF_ONE_MACHINE = LEISURELY
+    OF_ONE_MACHINE = LOW_CPU_SETTINGS
 
     interval: float = setting("30", decimal(0), "Seconds from the start of one pass to the start of the next.")
     concurrency: int = setting(
@@ -75,7 +75,7 @@ class ObjectAuditorSettings(DaemonSettings):
     )
     temporary_age: float = setting(
         "86400",
-        Kind(_temporary_age, "seconds, 3600 or more; 0 leaves them alone"),
+        SettingType(_temporary_age, "seconds, 3600 or more; 0 leaves them alone"),
         "Age in seconds at which files in a drive's tmp/ are removed. Interrupted uploads and database transfers "
         "leave them there.",
     )

@@ -20,7 +20,7 @@ SIZE_LIMIT = 64 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Loaded:
+class SavedAuditState:
     """The content of a state file.
 
     partitions: The remaining partitions. It is empty if there is no audit to resume.
@@ -35,29 +35,29 @@ def state_path(data_directory: str, mode: str) -> str:
     return f"{data_directory}/auditor_status_{mode}.json"
 
 
-def load(fs: Fs, path: str) -> Loaded:
+def load(fs: Fs, path: str) -> SavedAuditState:
     """Loads a state file. I/O errors and invalid content are returned as a problem, never raised."""
     try:
         content = fs.content(path)
     except OSError as error:
-        return Loaded(problem=f"{path}: cannot be read ({error.strerror}); the audit restarts")
-    return Loaded() if content is None else parsed(content, path)
+        return SavedAuditState(problem=f"{path}: cannot be read ({error.strerror}); the audit restarts")
+    return SavedAuditState() if content is None else parsed(content, path)
 
 
-def parsed(content: bytes, path: str) -> Loaded:
+def parsed(content: bytes, path: str) -> SavedAuditState:
     """Parses the content of a state file. Pure."""
     problem = f'{path}: expected {{"partitions": [decimal names]}}; the audit restarts'
     try:
         found = json.loads(content[:SIZE_LIMIT])
     except (ValueError, RecursionError):
-        return Loaded(problem=problem)
+        return SavedAuditState(problem=problem)
     partitions = found.get("partitions") if isinstance(found, dict) else None
     if not isinstance(partitions, list) or not all(_is_partition(name) for name in partitions):
-        return Loaded(problem=problem)
-    return Loaded(tuple(dict.fromkeys(partitions)))
+        return SavedAuditState(problem=problem)
+    return SavedAuditState(tuple(dict.fromkeys(partitions)))
 
 
-class Progress:
+class AuditProgress:
     """The remaining partitions of one drive, policy and mode. It is not thread-safe, and write() may block."""
 
     def __init__(self, fs: Fs, path: str, partitions: Iterable[str], now_s: float) -> None:

@@ -27,15 +27,15 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
-from objstore.object.passes.expire.plan import Verdict, is_of_expirer, look_verdict
-from objstore.peers.batch_client import BatchClient, Question
+from objstore.object.passes.expire.plan import ExpiryResult, is_expirer_tombstone, result_of_head
+from objstore.peers.batch_client import BatchClient, ObjectQuery
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import Removal
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
-from objstore.runtime.concurrency.bounded_map import several
-from objstore.wire.expiry_queue import Task
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.wire.expiry_queue import ExpiryTask
 from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
@@ -57,17 +57,17 @@ class RowRemover(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class BatchExpiryResult:
     """The result on which all primaries of a task's object agree.
 
     has_row: Whether the container may still list the object.
     """
 
-    verdict: Verdict
+    verdict: ExpiryResult
     has_row: bool = False
 
 
-class TogetherExpirer:
+class BatchExpirer:
     """The batch expirer of one process.
 
     ring: Returns a policy's ring, or None for an unknown policy.
@@ -89,7 +89,7 @@ class TogetherExpirer:
         self._reclaim_age_s = reclaim_age_s
         self._slots = green.Semaphore(GROUPS_AT_ONCE)
 
-    def expire(self, tasks: Mapping[Task, int], now_s: float) -> dict[Task, Verdict]:
+    def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]:
         """Runs the tasks and returns their results. Tasks without a result must go through the proxy.
 
         tasks: The tasks, each with its object's policy index. Their containers must not be sharded.
@@ -99,13 +99,14 @@ class TogetherExpirer:
             for task, policy_index in tasks.items()
             if (ring := self._ring(policy_index)) is not None and ring.next_part_power is None
         ]
-        results: dict[_Located, Finding] = {}
+        results: dict[_Located, BatchExpiryResult] = {}
         for start in range(0, len(located), TASKS_AT_ONCE):
             with self._slots:
                 results |= self._group(located[start : start + TASKS_AT_ONCE], now_s)
         unreported = self._unreported([each for each, outcome in results.items() if outcome.has_row])
         return {
-            each.task: Verdict.FAILED if each in unreported else outcome.verdict for each, outcome in results.items()
+            each.task: ExpiryResult.FAILED if each in unreported else outcome.verdict
+            for each, outcome in results.items()
         }
 
     def _unreported(self, gone: Sequence[_Located]) -> set[_Located]:
@@ -114,7 +115,7 @@ class TogetherExpirer:
         for each in gone:
             by_container.setdefault((each.task.account, each.task.container, each.policy_index), []).append(each)
         groups = list(by_container.values())
-        are_removed = several(CONTAINERS_AT_ONCE, self._remove_rows, groups)
+        are_removed = bounded_map(CONTAINERS_AT_ONCE, self._remove_rows, groups)
         return {each for some, is_removed in zip(groups, are_removed, strict=True) if not is_removed for each in some}
 
     def _remove_rows(self, gone: Sequence[_Located]) -> bool:
@@ -123,7 +124,7 @@ class TogetherExpirer:
         names = first.task.account, first.task.container
         return self._rows.remove(*names, rows, policy_index=first.policy_index, by_quorum=True)
 
-    def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, Finding]:
+    def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, BatchExpiryResult]:
         """Checks a group of objects, deletes those that are due on all primaries, and returns the results."""
         heads = self._send_to_primaries(group, "HEAD", lambda _: {OPEN_EXPIRED: "true"})
         results = {
@@ -131,39 +132,43 @@ class TogetherExpirer:
             for each, responses in zip(group, heads, strict=True)
             if (found := self._agreed_result(each.task, responses, now_s)) is not None
         }
-        due = [each for each, found in results.items() if found.verdict is Verdict.DELETE]
+        due = [each for each, found in results.items() if found.verdict is ExpiryResult.DELETE]
         for each, responses in zip(
             due, self._send_to_primaries(due, "DELETE", lambda task: expiration(task.at)), strict=True
         ):
             if all(isinstance(response, Reply) and response.is_success for response in responses):
-                results[each] = Finding(Verdict.DONE, has_row=True)
+                results[each] = BatchExpiryResult(ExpiryResult.DONE, has_row=True)
             else:
                 del results[each]
         return results
 
     def _send_to_primaries(
-        self, group: Sequence[_Located], method: str, headers: Callable[[Task], Mapping[str, str]]
+        self, group: Sequence[_Located], method: str, headers: Callable[[ExpiryTask], Mapping[str, str]]
     ) -> list[list[Reply | NodeFailure]]:
         """Sends a request to the primaries of each object, and returns the responses per object."""
         queries = []
         for each in group:
             lines = [of_policy(each.policy_index)]
             lines += [(title(name), value) for name, value in headers(each.task).items()]
-            queries += [Question(node, method, each.path, lines) for node in each.nodes]
+            queries += [ObjectQuery(node, method, each.path, lines) for node in each.nodes]
         responses = iter(self._client.ask(queries))
         return [[next(responses) for _ in each.nodes] for each in group]
 
-    def _agreed_result(self, task: Task, responses: Sequence[Reply | NodeFailure], now_s: float) -> Finding | None:
+    def _agreed_result(
+        self, task: ExpiryTask, responses: Sequence[Reply | NodeFailure], now_s: float
+    ) -> BatchExpiryResult | None:
         """Returns the result on which all primaries agree, or None if they differ or one has not responded."""
         replies = [response for response in responses if isinstance(response, Reply)]
         if len(replies) < len(responses) or not replies or task.is_unconditional:
             return None
         age_s = now_s - task.at.seconds
-        found = {look_verdict(task, reply.status, reply.headers, age_s, self._reclaim_age_s) for reply in replies}
-        if found == {Verdict.DELETE}:
-            return Finding(Verdict.DELETE)
-        if found == {Verdict.DONE} and all(reply.status == HTTPStatus.NOT_FOUND for reply in replies):
-            return Finding(Verdict.DONE, has_row=any(is_of_expirer(task, reply.headers) for reply in replies))
+        found = {result_of_head(task, reply.status, reply.headers, age_s, self._reclaim_age_s) for reply in replies}
+        if found == {ExpiryResult.DELETE}:
+            return BatchExpiryResult(ExpiryResult.DELETE)
+        if found == {ExpiryResult.DONE} and all(reply.status == HTTPStatus.NOT_FOUND for reply in replies):
+            return BatchExpiryResult(
+                ExpiryResult.DONE, has_row=any(is_expirer_tombstone(task, reply.headers) for reply in replies)
+            )
         return None
 
 
@@ -171,13 +176,13 @@ class TogetherExpirer:
 class _Located:
     """A task and its object's location. `path` is the request path after the drive's name."""
 
-    task: Task
+    task: ExpiryTask
     policy_index: int
-    nodes: Sequence[Node]
+    nodes: Sequence[ReplicaLocation]
     path: str
 
     @classmethod
-    def of(cls, task: Task, policy_index: int, ring: Ring, secrets: HashSecrets) -> _Located:
+    def of(cls, task: ExpiryTask, policy_index: int, ring: Ring, secrets: HashSecrets) -> _Located:
         partition = ring.partition(secrets.digest(task.account, task.container, task.obj))
         path = quoted(f"/{partition}/{task.account}/{task.container}/{task.obj}")
         return cls(task, policy_index, ring.primaries(partition), path)

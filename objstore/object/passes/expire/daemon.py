@@ -22,25 +22,31 @@ from typing import Any, Protocol
 
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
-from objstore.daemon.context import Surroundings
-from objstore.daemon.node_share import TAKEOVER_S, Shares, belongs
-from objstore.daemon.pace import Pace
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.context import DaemonContext
+from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
-from objstore.object.passes.expire.batch import TogetherExpirer
-from objstore.object.passes.expire.plan import Verdict, delete_verdict, home_of, is_of_expirer, look_verdict
+from objstore.object.passes.expire.batch import BatchExpirer
+from objstore.object.passes.expire.plan import (
+    ExpiryResult,
+    is_expirer_tombstone,
+    result_of_delete,
+    result_of_head,
+    unsharded_policy,
+)
 from objstore.object.passes.expire.settings import DELAY_PREFIX, ObjectExpirerSettings, delays_of
-from objstore.object.passes.local_rings import RingBook
+from objstore.object.passes.local_rings import ObjectRings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.clocks import seconds_ahead
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.peers.recent_timeouts import RecentTimeouts
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.wire.expiry_queue import Task, task_of
+from objstore.wire.expiry_queue import ExpiryTask, task_of
 from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
 
@@ -57,14 +63,14 @@ class QueueRemover(Protocol):
     def remove(self, account: str, container: str, rows: list[Removal], *, one_by_one: bool = False) -> bool: ...
 
 
-class Together(Protocol):
+class BatchExpiry(Protocol):
     """The part of BatchExpirer that the expirer uses."""
 
-    def expire(self, tasks: Mapping[Task, int], now_s: float) -> dict[Task, Verdict]: ...
+    def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]: ...
 
 
 @dataclass(frozen=True, slots=True)
-class ExpireJob(Job):
+class ExpireJob(PassJob):
     """The queue containers whose number modulo SLICES equals `slice`."""
 
     slice: int
@@ -85,7 +91,7 @@ class ObjectExpirer:
         queue: QueueRemover,
         rank: Callable[[str], int],
         clock: Clock,
-        together: Together | None = None,
+        together: BatchExpiry | None = None,
         lead_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         """Creates the expirer. Raises ValueError for an invalid delay_reaping_* setting.
@@ -104,13 +110,13 @@ class ObjectExpirer:
         if problems:
             raise ValueError("; ".join(problems))
         self._account = f".{settings.expiring_objects_account_name}"
-        self._pace = Pace(settings.tasks_per_second)
+        self._pace = Pacer(settings.tasks_per_second)
         self._together = together
         self._containers: list[str] | None = None
         self._policies: dict[tuple[str, str], int | None] = {}
         self._listing = green.Semaphore(1)
 
-    def jobs(self, scope: Scope) -> Iterator[ExpireJob]:
+    def jobs(self, scope: PassScope) -> Iterator[ExpireJob]:
         self._containers = None
         self._policies = {}
         if self._settings.dequeue_from_legacy:
@@ -132,7 +138,7 @@ class ObjectExpirer:
     def finished(self, report: PassReport) -> Mapping[str, object]:
         return {
             "object_expiration_pass": report.elapsed_s,
-            "expired_last_pass": report.counts.get(Verdict.DONE.value, 0),
+            "expired_last_pass": report.counts.get(ExpiryResult.DONE.value, 0),
         }
 
     # The queue
@@ -187,7 +193,7 @@ class ObjectExpirer:
         if not is_seen and not rank:
             self._drop_if_past(container)
 
-    def _task(self, container: str, row: dict[str, Any]) -> Task | None:
+    def _task(self, container: str, row: dict[str, Any]) -> ExpiryTask | None:
         """Returns the task of a row, or None if it is not due or belongs to another daemon."""
         settings = self._settings
         entry = str(row.get("name", ""))
@@ -219,18 +225,18 @@ class ObjectExpirer:
 
     # Batches
 
-    def _expire_all(self, tasks: Sequence[Task], counts: Counter[str]) -> list[Task]:
+    def _expire_all(self, tasks: Sequence[ExpiryTask], counts: Counter[str]) -> list[ExpiryTask]:
         """Deletes the tasks' objects, and returns the tasks whose entries can be removed."""
-        gone: list[Task] = []
+        gone: list[ExpiryTask] = []
         results = self._expire_batch(tasks)
         for task in tasks:
             result = results.get(task) or self._expire(task)
             counts[result.value] += 1
-            if result in (Verdict.DONE, Verdict.DROPPED):
+            if result in (ExpiryResult.DONE, ExpiryResult.DROPPED):
                 gone.append(task)
         return gone
 
-    def _expire_batch(self, tasks: Sequence[Task]) -> dict[Task, Verdict]:
+    def _expire_batch(self, tasks: Sequence[ExpiryTask]) -> dict[ExpiryTask, ExpiryResult]:
         """Runs the tasks as a batch without the proxy, and returns the results of those for which that was possible."""
         if self._together is None or len(tasks) < 2:
             return {}
@@ -248,35 +254,39 @@ class ObjectExpirer:
         if names not in self._policies:
             response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
             response.discard()
-            self._policies[names] = home_of(response.status, response.headers)
+            self._policies[names] = unsharded_policy(response.status, response.headers)
         return self._policies[names]
 
     # Single objects
 
-    def _expire(self, task: Task) -> Verdict:
+    def _expire(self, task: ExpiryTask) -> ExpiryResult:
         """Deletes the object through the proxy."""
         self._pause()
         result = self._check_object(task)
-        return self._delete(task) if result is Verdict.DELETE else result
+        return self._delete(task) if result is ExpiryResult.DELETE else result
 
-    def _check_object(self, task: Task) -> Verdict:
+    def _check_object(self, task: ExpiryTask) -> ExpiryResult:
         headers = {"X-Newest": "true", OPEN_EXPIRED: "true"}
         response = self._client.request("HEAD", task.path, headers=headers)
         response.discard()
-        result = look_verdict(task, response.status, response.headers, self._age_s(task), self._settings.reclaim_age)
-        if result is Verdict.DONE and response.status == HTTPStatus.NOT_FOUND and is_of_expirer(task, response.headers):
+        result = result_of_head(task, response.status, response.headers, self._age_s(task), self._settings.reclaim_age)
+        if (
+            result is ExpiryResult.DONE
+            and response.status == HTTPStatus.NOT_FOUND
+            and is_expirer_tombstone(task, response.headers)
+        ):
             # The earlier deletion may have been interrupted before the container update. The same DELETE sends it
             # again.
-            return Verdict.DONE if self._delete(task) is not Verdict.FAILED else Verdict.FAILED
+            return ExpiryResult.DONE if self._delete(task) is not ExpiryResult.FAILED else ExpiryResult.FAILED
         return result
 
-    def _delete(self, task: Task) -> Verdict:
+    def _delete(self, task: ExpiryTask) -> ExpiryResult:
         headers = expiration(task.at, is_unconditional=task.is_unconditional)
         response = self._client.request("DELETE", task.path, headers=headers)
         response.discard()
-        return delete_verdict(response.status, self._age_s(task), self._settings.reclaim_age)
+        return result_of_delete(response.status, self._age_s(task), self._settings.reclaim_age)
 
-    def _age_s(self, task: Task) -> float:
+    def _age_s(self, task: ExpiryTask) -> float:
         return self._now_s() - task.at.seconds
 
     def _pause(self, count: int = 1) -> None:
@@ -290,7 +300,7 @@ def _is_number(name: str) -> bool:
 
 
 @reads(ObjectExpirerSettings)
-def factory(surroundings: Surroundings[ObjectExpirerSettings]) -> ObjectExpirer:
+def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer:
     """Raises ConfigError."""
     settings, cluster = surroundings.settings, surroundings.cluster
     containers = ReloadingRing(cluster.swift_dir / "container.ring.gz")
@@ -298,18 +308,18 @@ def factory(surroundings: Surroundings[ObjectExpirerSettings]) -> ObjectExpirer:
     client = InternalClient(surroundings.pipeline(settings.internal_client_conf_path), "objstore object-expirer")
     calls = direct_client(unresponsive=RecentTimeouts(surroundings.clock.monotonic))
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
-    rings = RingBook(cluster.swift_dir, cluster.policies)
-    together = TogetherExpirer(BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age)
+    rings = ObjectRings(cluster.swift_dir, cluster.policies)
+    together = BatchExpirer(BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age)
     clock = surroundings.clock
 
     def lead_s() -> float:
         return seconds_ahead(
             calls,
-            [Node(device) for device in objects.current.devices if device is not None],
+            [ReplicaLocation(device) for device in objects.current.devices if device is not None],
             lambda: clock.now().seconds,
         )
 
-    shares = Shares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
+    shares = NodeShares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
     try:
         return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s)
     except ValueError as error:

@@ -8,11 +8,11 @@ from enum import Enum
 from objstore.http.status import HTTPStatus, is_success
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_info import known_policy, may_be_sharded
-from objstore.wire.expiry_queue import Task
+from objstore.wire.expiry_queue import ExpiryTask
 from objstore.wire.object_read import CHANGED, WRITTEN
 
 
-class Verdict(Enum):
+class ExpiryResult(Enum):
     DONE = "success"
     """The object is gone, so the entry can be removed."""
     DROPPED = "dropped"
@@ -24,7 +24,9 @@ class Verdict(Enum):
     """The object exists and has expired, so it must be deleted."""
 
 
-def look_verdict(task: Task, status: int, headers: Mapping[str, str], age_s: float, reclaim_age_s: float) -> Verdict:
+def result_of_head(
+    task: ExpiryTask, status: int, headers: Mapping[str, str], age_s: float, reclaim_age_s: float
+) -> ExpiryResult:
     """Interprets the newest replica's response to a HEAD that can see expired objects.
 
     A replica that missed a change of the expiry time would still accept the old one, and its tombstone would delete the
@@ -32,18 +34,18 @@ def look_verdict(task: Task, status: int, headers: Mapping[str, str], age_s: flo
     """
     if is_success(status):
         if timestamp_in(headers, WRITTEN) >= task.at:
-            return Verdict.DONE  # The object was overwritten. If the new one expires, it has its own entry.
+            return ExpiryResult.DONE  # The object was overwritten. If the new one expires, it has its own entry.
         if task.is_unconditional or _seconds(headers.get("x-delete-at")) == task.at.ticks // 100_000:
-            return Verdict.DELETE
+            return ExpiryResult.DELETE
         return _missing(age_s, reclaim_age_s)
     if status == HTTPStatus.NOT_FOUND:
         if timestamp_in(headers, CHANGED) >= task.at:
-            return Verdict.DONE
+            return ExpiryResult.DONE
         return _missing(age_s, reclaim_age_s)
-    return Verdict.FAILED
+    return ExpiryResult.FAILED
 
 
-def is_of_expirer(task: Task, headers: Mapping[str, str]) -> bool:
+def is_expirer_tombstone(task: ExpiryTask, headers: Mapping[str, str]) -> bool:
     """Returns whether a tombstone is the one that an expirer writes for this task.
 
     That expirer may have been interrupted before it removed the container's row, and no other process will remove it.
@@ -51,22 +53,22 @@ def is_of_expirer(task: Task, headers: Mapping[str, str]) -> bool:
     return timestamp_in(headers, CHANGED) == task.at
 
 
-def delete_verdict(status: int, age_s: float, reclaim_age_s: float) -> Verdict:
+def result_of_delete(status: int, age_s: float, reclaim_age_s: float) -> ExpiryResult:
     """Interprets the response to a task's DELETE."""
     if is_success(status) or status == HTTPStatus.CONFLICT:
-        return Verdict.DONE
+        return ExpiryResult.DONE
     if status in (HTTPStatus.NOT_FOUND, HTTPStatus.PRECONDITION_FAILED):
         return _missing(age_s, reclaim_age_s)
-    return Verdict.FAILED
+    return ExpiryResult.FAILED
 
 
-def home_of(status: int, headers: Mapping[str, str]) -> int | None:
+def unsharded_policy(status: int, headers: Mapping[str, str]) -> int | None:
     """Returns a container's policy from its HEAD response, or None if it is unknown or the container may be sharded."""
     return known_policy(headers) if is_success(status) and not may_be_sharded(headers) else None
 
 
-def _missing(age_s: float, reclaim_age_s: float) -> Verdict:
-    return Verdict.DROPPED if age_s > reclaim_age_s else Verdict.LATER
+def _missing(age_s: float, reclaim_age_s: float) -> ExpiryResult:
+    return ExpiryResult.DROPPED if age_s > reclaim_age_s else ExpiryResult.LATER
 
 
 def _seconds(text: str | None) -> int | None:

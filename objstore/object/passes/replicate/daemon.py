@@ -31,33 +31,33 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from objstore.consistency.sync_state import WITHOUT_VOTE
+from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.change_tokens import is_same
 from objstore.core.errors import DeviceUnavailable, DomainError
 from objstore.core.policy import Policies, policy_directory
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
-from objstore.object.passes.local_rings import Here, RingBook
-from objstore.object.passes.replicate.timeouts import Absences
-from objstore.object.passes.replicate.transfer import Deliverer, Delivery
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.object.passes.local_rings import LocalServer, ObjectRings
+from objstore.object.passes.replicate.timeouts import TimedOutServers
+from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
-from objstore.replication.backfill import CatchingUp, Lacking
-from objstore.replication.in_sync_cache import Agreements
-from objstore.replication.objects.digest_exchange import Alike, summarise, survey
+from objstore.replication.backfill import Backfill, StalePartitions
+from objstore.replication.in_sync_cache import InSyncCache
+from objstore.replication.objects.digest_exchange import MatchingPartition, matching_partitions, summarise
 from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
-from objstore.replication.objects.ssync_sender import Subject
-from objstore.replication.scrub import Patrol
-from objstore.ring.model import Node, Ring
+from objstore.replication.objects.ssync_sender import SsyncPartition
+from objstore.replication.scrub import Scrubber
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.outbox.intent_markers import boot_id, unsafe_since
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.removal import remove_confirmed, remove_partition
-from objstore.storage.files.replica import Replica, inventory, suffixes
-from objstore.wire.replication.summaries import PARTITIONS_MAX, Summary
+from objstore.storage.files.replica import ObjectReplica, inventory, suffixes
+from objstore.wire.replication.summaries import PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
 _LOCK_TIMEOUT_S = 5.0
@@ -68,7 +68,7 @@ CONFIRMED_AT_ONCE = 500
 
 
 @dataclass(frozen=True, slots=True)
-class PartitionJob(Job):
+class PartitionJob(PassJob):
     """The replication of one partition.
 
     partition: The name of its directory.
@@ -80,12 +80,12 @@ class PartitionJob(Job):
     overlooked: tuple[str, ...] = ()
 
     @property
-    def subject(self) -> Subject:
-        return Subject(self.policy_index, self.partition)
+    def subject(self) -> SsyncPartition:
+        return SsyncPartition(self.policy_index, self.partition)
 
 
 @dataclass(frozen=True, slots=True)
-class CompareJob(Job):
+class ObjectTokenCheckJob(PassJob):
     """A check of change tokens with the peers, for partitions that are cached as in sync and have not changed
     locally."""
 
@@ -94,7 +94,7 @@ class CompareJob(Job):
 
 
 @dataclass(frozen=True, slots=True)
-class SurveyJob(Job):
+class DigestExchangeJob(PassJob):
     """A digest exchange for partitions whose replicas probably match. The drive was their primary when the job was
     created."""
 
@@ -103,21 +103,21 @@ class SurveyJob(Job):
 
 
 @dataclass(frozen=True, slots=True)
-class CatchUpJob(Job):
+class ObjectBackfillJob(PassJob):
     """The backfill of a drive that may lack data that it has acknowledged."""
 
     policy_index: int
-    lacking: Lacking
+    lacking: StalePartitions
 
 
 @dataclass(frozen=True, slots=True)
-class OutOfService(Job):
+class UnavailableDriveJob(PassJob):
     """A job that reports a drive that the pass cannot read, so that the pass counts as incomplete."""
 
     reason: str
 
 
-ReplicateJob = PartitionJob | CompareJob | SurveyJob | CatchUpJob | OutOfService
+ReplicateJob = PartitionJob | ObjectTokenCheckJob | DigestExchangeJob | ObjectBackfillJob | UnavailableDriveJob
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,31 +142,31 @@ class ObjectReplicator:
     """
 
     engine: Engine
-    places: PartitionPlaces
+    places: PartitionDirectories
     policies: Policies
-    rings: RingBook
-    here: Here
+    rings: ObjectRings
+    here: LocalServer
     calls: ReplicateCalls
-    deliverer: Deliverer
+    deliverer: ObjectTransfers
     threads: DeviceThreads
     clock: Clock
     rules: ReplicationRules = ReplicationRules()
     random: random.Random = field(default_factory=random.Random)
     memory: Path | None = None
-    catching_up: Mapping[int, CatchingUp] = field(default_factory=dict)
+    catching_up: Mapping[int, Backfill] = field(default_factory=dict)
     name: str = "object-replicator"
 
     def __post_init__(self) -> None:
-        self._scope = Scope()
-        self.absences = Absences(self.clock)
-        self._patrol: Patrol[tuple[str, ...]] = Patrol(self.clock.monotonic)
-        self._agreements: dict[tuple[str, int], Agreements] = {}
+        self._scope = PassScope()
+        self.absences = TimedOutServers(self.clock)
+        self._patrol: Scrubber[tuple[str, ...]] = Scrubber(self.clock.monotonic)
+        self._agreements: dict[tuple[str, int], InSyncCache] = {}
         self._cached_rings: dict[int, Ring] = {}
         self._changed: deque[ReplicateJob] = deque()
 
     # Job discovery
 
-    def jobs(self, scope: Scope) -> Iterator[ReplicateJob]:
+    def jobs(self, scope: PassScope) -> Iterator[ReplicateJob]:
         self._scope = scope
         self._changed.clear()
         rings = self.rings.seen
@@ -191,19 +191,21 @@ class ObjectReplicator:
                 except DeviceUnavailable:
                     continue
                 except OSError as error:
-                    yield OutOfService(_place(device, policy.index), device, str(error))
+                    yield UnavailableDriveJob(_place(device, policy.index), device, str(error))
         yield from later
         yield from self._out_of_service(scope, rings.values(), among=devices)
 
-    def _out_of_service(self, scope: Scope, rings: Collection[Ring], among: Sequence[str]) -> Iterator[OutOfService]:
+    def _out_of_service(
+        self, scope: PassScope, rings: Collection[Ring], among: Sequence[str]
+    ) -> Iterator[UnavailableDriveJob]:
         for device in filter(scope.has_device, among):
             try:
                 self.threads.check(device)
             except DeviceUnavailable as error:
                 if any(self.here.id_of(ring, device) is not None for ring in rings):
-                    yield OutOfService(device, device, str(error))
+                    yield UnavailableDriveJob(device, device, str(error))
 
-    def _backfill_jobs(self, device: str, policy_index: int, ring: Ring) -> Iterator[CatchUpJob]:
+    def _backfill_jobs(self, device: str, policy_index: int, ring: Ring) -> Iterator[ObjectBackfillJob]:
         own, catching_up = self.here.id_of(ring, device), self.catching_up.get(policy_index)
         if own is None or catching_up is None:
             return
@@ -213,13 +215,13 @@ class ObjectReplicator:
             _log.warning("device=%s: cannot store the sync state: %s", device, error)
             return
         if lacking is not None:
-            yield CatchUpJob(f"{_place(device, policy_index)}: backfill", device, policy_index, lacking)
+            yield ObjectBackfillJob(f"{_place(device, policy_index)}: backfill", device, policy_index, lacking)
 
     def further_jobs(self) -> Iterator[ReplicateJob]:
         while self._changed:
             yield self._changed.popleft()
 
-    def _of_device(self, device: str, policy_index: int, ring: Ring, scope: Scope) -> Iterator[ReplicateJob]:
+    def _of_device(self, device: str, policy_index: int, ring: Ring, scope: PassScope) -> Iterator[ReplicateJob]:
         found = [int(name) for name in self.places.on_device(device, policy_index)]
         partitions = sorted(filter(scope.has_partition, found))
         agreements = self._cache_of(device, policy_index, ring)
@@ -231,7 +233,7 @@ class ObjectReplicator:
             is_equal = partition not in overlooked and agreements.holds(partition, stamp)
             (equal if is_equal else others).append(partition)
         if equal:
-            yield CompareJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
+            yield ObjectTokenCheckJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
         to_exchange = []
         for partition in others:
@@ -241,14 +243,14 @@ class ObjectReplicator:
                 to_exchange.append(partition)
         yield from _digest_jobs(device, policy_index, to_exchange)
 
-    def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[Node] | None:
+    def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation] | None:
         """Returns the other primaries, or None if the drive is not a primary."""
         if partition >= ring.partition_count:
             return None
         role = role_of(ring.members(partition), lambda node: self.here.is_device(node, device))
         return None if role.is_handoff else role.peers
 
-    def _cache_of(self, device: str, policy_index: int, ring: Ring) -> Agreements:
+    def _cache_of(self, device: str, policy_index: int, ring: Ring) -> InSyncCache:
         """Returns the drive's in-sync cache. A new ring clears it, because it may name different replicas."""
         if self._cached_rings.get(policy_index) is not ring:
             self._cached_rings[policy_index] = ring
@@ -256,14 +258,14 @@ class ObjectReplicator:
                 del self._agreements[key]
         agreements = self._agreements.get((device, policy_index))
         if agreements is None:
-            agreements = Agreements(self.clock.monotonic, self.random.uniform)
+            agreements = InSyncCache(self.clock.monotonic, self.random.uniform)
             self._agreements[device, policy_index] = agreements
             if self.memory is not None:
                 memory = self._cache_path(self.memory, device, policy_index)
                 agreements.load(memory, partial(self._primaries_with, device, ring))
         return agreements
 
-    def _primaries_with(self, device: str, ring: Ring, partition: int) -> Sequence[Node]:
+    def _primaries_with(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation]:
         """Returns a partition's primaries if the drive is one of them, and nothing otherwise.
 
         A handoff must revert its data, even if the partition was in sync under the previous ring.
@@ -293,27 +295,27 @@ class ObjectReplicator:
     # Job execution
 
     def run(self, job: ReplicateJob) -> Counts:
-        if isinstance(job, OutOfService):
+        if isinstance(job, UnavailableDriveJob):
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
-        if isinstance(job, CatchUpJob):
+        if isinstance(job, ObjectBackfillJob):
             return self._backfill(job)
-        if isinstance(job, SurveyJob):
+        if isinstance(job, DigestExchangeJob):
             return self._exchange_digests(job)
-        return self._compare(job) if isinstance(job, CompareJob) else self._replicate(job)
+        return self._compare(job) if isinstance(job, ObjectTokenCheckJob) else self._replicate(job)
 
-    def _backfill(self, job: CatchUpJob) -> Counts:
+    def _backfill(self, job: ObjectBackfillJob) -> Counts:
         try:
             run = partial(self.threads.run, job.device)
-            return {WITHOUT_VOTE: self.catching_up[job.policy_index].catch_up(job.device, job.lacking, run)}
+            return {STALE_PARTITIONS: self.catching_up[job.policy_index].catch_up(job.device, job.lacking, run)}
         except OSError as error:
             _log.warning("job=%s: %s", job.key, error)
-            return {WITHOUT_VOTE: len(job.lacking.partitions), FAILURES: 1}
+            return {STALE_PARTITIONS: len(job.lacking.partitions), FAILURES: 1}
 
-    def _compare(self, job: CompareJob) -> Counts:
+    def _compare(self, job: ObjectTokenCheckJob) -> Counts:
         """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
 
-        def ask(node: Node, partition: int, question: bytes) -> Reply | NodeFailure:
+        def ask(node: ReplicaLocation, partition: int, question: bytes) -> Reply | NodeFailure:
             absent = self.absences.of(node)
             if absent is not None:
                 return absent
@@ -328,7 +330,7 @@ class ObjectReplicator:
         count = len(job.partitions) - len(found.changed)
         return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
 
-    def _exchange_digests(self, job: SurveyJob) -> Counts:
+    def _exchange_digests(self, job: DigestExchangeJob) -> Counts:
         matching = self._matching(job)
         counts = Counter(attempted=len(matching), success=len(matching))
         agreements = self._agreements.get((job.device, job.policy_index))
@@ -341,8 +343,8 @@ class ObjectReplicator:
                 counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
         return counts
 
-    def _matching(self, job: SurveyJob) -> Mapping[int, Alike]:
-        def ask(node: Node, partitions: Sequence[int]) -> Mapping[int, Summary]:
+    def _matching(self, job: DigestExchangeJob) -> Mapping[int, MatchingPartition]:
+        def ask(node: ReplicaLocation, partitions: Sequence[int]) -> Mapping[int, PartitionSummary]:
             if self.absences.of(node) is not None:
                 return {}
             response = self.calls.summaries(node, job.policy_index, partitions)
@@ -356,7 +358,7 @@ class ObjectReplicator:
         own = self.threads.run(
             job.device, summarise, self.engine, self.places, self.clock, job.device, job.policy_index, [*peers]
         )
-        return survey(own, peers, ask)
+        return matching_partitions(own, peers, ask)
 
     def _replicate(self, job: PartitionJob) -> Counts:
         counts: Counter[str] = Counter(attempted=1)
@@ -377,7 +379,9 @@ class ObjectReplicator:
             counts["success"] += 1
         return counts
 
-    def _sync_primaries(self, job: PartitionJob, ring: Ring, peers: tuple[Node, ...], counts: Counter[str]) -> None:
+    def _sync_primaries(
+        self, job: PartitionJob, ring: Ring, peers: tuple[ReplicaLocation, ...], counts: Counter[str]
+    ) -> None:
         """Pushes a primary's data to the other primaries. If a primary's drive is unavailable, a handoff is used
         instead."""
         number, agreements = int(job.partition), self._agreements.get((job.device, job.policy_index))
@@ -387,7 +391,7 @@ class ObjectReplicator:
                 job.device, self.engine.invalidate, job.device, job.policy_index, job.partition, job.overlooked
             )
         local = self._hashes(job, relist=True)
-        equal: list[tuple[Node, bytes]] = []
+        equal: list[tuple[ReplicaLocation, bytes]] = []
         handoffs = (node for node in ring.handoffs(number) if not self.here.is_device(node, job.device))
         # An empty partition has nothing to push.
         waiting, left = deque(peers if local else ()), len(peers)
@@ -419,7 +423,7 @@ class ObjectReplicator:
         ):
             agreements.note(number, before, equal)
 
-    def _revert(self, job: PartitionJob, primaries: tuple[Node, ...], counts: Counter[str]) -> None:
+    def _revert(self, job: PartitionJob, primaries: tuple[ReplicaLocation, ...], counts: Counter[str]) -> None:
         """Pushes a handoff's data to the primaries, and removes the objects that they have confirmed."""
         counts["handoffs"] += 1
         lock = self.places.replicating(job.device, job.policy_index, job.partition, _LOCK_TIMEOUT_S)
@@ -434,7 +438,12 @@ class ObjectReplicator:
                 counts["partitions_removed"] += self.threads.run(job.device, remove_partition, self.places.fs, path)
 
     def _revert_batch(
-        self, job: PartitionJob, path: str, primaries: tuple[Node, ...], batch: list[Replica], counts: Counter[str]
+        self,
+        job: PartitionJob,
+        path: str,
+        primaries: tuple[ReplicaLocation, ...],
+        batch: list[ObjectReplica],
+        counts: Counter[str],
     ) -> None:
         confirmed = []
         for node in primaries:
@@ -443,21 +452,21 @@ class ObjectReplicator:
                 delivery = self.deliverer.confirm(node, job.device, job.subject, batch)
                 self.absences.note(node, delivery.failure)
             else:
-                delivery = Delivery(failure=absent)
+                delivery = TransferResult(failure=absent)
             self._note(counts, job, delivery)
             confirmed.append(delivery.confirmed)
         needed = confirmations_needed(len(primaries), self.rules.handoff_delete)
         for suffix, replicas in removable(batch, confirmed, needed).items():
             counts["remove"] += self.threads.run(job.device, self._remove, job.device, path, suffix, replicas)
 
-    def _remove(self, device: str, path: str, suffix: str, replicas: list[Replica]) -> int:
+    def _remove(self, device: str, path: str, suffix: str, replicas: list[ObjectReplica]) -> int:
         """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
         the next pass."""
         fs = self.places.fs
         since_ns = unsafe_since(fs, DeviceLayout(self.places.devices.path(device)), boot_id())
         return remove_confirmed(fs, path, suffix, replicas, since_ns)
 
-    def _remote_hashes(self, node: Node, job: PartitionJob) -> RemoteHashes | NodeFailure:
+    def _remote_hashes(self, node: ReplicaLocation, job: PartitionJob) -> RemoteHashes | NodeFailure:
         absent = self.absences.of(node)
         if absent is not None:
             return absent
@@ -478,10 +487,10 @@ class ObjectReplicator:
         )
         return stamp
 
-    def _inventory(self, job: PartitionJob, path: str, suffix: str) -> list[Replica]:
+    def _inventory(self, job: PartitionJob, path: str, suffix: str) -> list[ObjectReplica]:
         return self.threads.run(job.device, inventory, path, suffix)
 
-    def _note(self, counts: Counter[str], job: PartitionJob, delivery: Delivery) -> None:
+    def _note(self, counts: Counter[str], job: PartitionJob, delivery: TransferResult) -> None:
         counts.update(delivery.counts)
         if delivery.failure is not None:
             self._fail(counts, job, delivery.failure.reason)
@@ -524,13 +533,15 @@ def _partition_job(device: str, policy_index: int, partition: int, overlooked: t
     return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
 
 
-def _digest_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SurveyJob | PartitionJob]:
+def _digest_jobs(
+    device: str, policy_index: int, partitions: Sequence[int]
+) -> Iterator[DigestExchangeJob | PartitionJob]:
     for first in range(0, len(partitions), PARTITIONS_MAX):
         some = tuple(partitions[first : first + PARTITIONS_MAX])
         if len(some) == 1:
             yield _partition_job(device, policy_index, some[0])
         else:
-            yield SurveyJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
+            yield DigestExchangeJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
 
 
 def _place(device: str, policy_index: int) -> str:

@@ -5,48 +5,48 @@ from __future__ import annotations
 import logging
 
 from objstore.config.settings import reads
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.http.client.api import ConnectionPool
-from objstore.object.passes.local_rings import Here, RingBook
+from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
-from objstore.object.passes.replicate.transfer import Deliverer
-from objstore.peers.exchange import Caller
+from objstore.object.passes.replicate.transfer import ObjectTransfers
+from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.backfill import CatchingUp
+from objstore.replication.backfill import Backfill
 from objstore.replication.objects.rsync import RsyncPush
-from objstore.replication.objects.ssync_sender import InBandSender
+from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.replication.rsync_module import is_installed
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.partitions import PartitionPlaces
+from objstore.storage.files.partitions import PartitionDirectories
 from objstore.wire.identity import cluster_id
 
 _log = logging.getLogger("objstore.object-replicator")
 
 
 @reads(ObjectReplicatorSettings)
-def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectReplicator:
+def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectReplicator:
     settings, cluster, devices = surroundings.settings, surroundings.cluster, surroundings.devices
     fs = GreenFs()
     engine = DiskEngine(devices, cluster.secrets, surroundings.clock, fs=fs, reclaim_age_s=settings.reclaim_age)
-    places = PartitionPlaces(devices, fs)
+    places = PartitionDirectories(devices, fs)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
-    caller = Caller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
+    caller = BackendCaller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
     calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout)))
-    here = Here(local_addresses(surroundings.address[0]), surroundings.address[1])
-    rings = RingBook(cluster.swift_dir, cluster.policies)
-    deliverer = Deliverer(
+    here = LocalServer(local_addresses(surroundings.address[0]), surroundings.address[1])
+    rings = ObjectRings(cluster.swift_dir, cluster.policies)
+    deliverer = ObjectTransfers(
         engine,
         places,
         cluster.secrets,
         calls,
-        InBandSender(caller, settings.node_timeout, settings.http_timeout),
+        SsyncSender(caller, settings.node_timeout, settings.http_timeout),
         threads,
         _rsync(settings, cluster_id(cluster.secrets)),
         here.region(rings.seen.values()),
@@ -54,10 +54,12 @@ def factory(surroundings: Surroundings[ObjectReplicatorSettings]) -> ObjectRepli
         clock=surroundings.clock,
     )
 
-    def catching_up(policy_index: int) -> CatchingUp:
+    def catching_up(policy_index: int) -> Backfill:
         datadir = policy_directory("objects", policy_index)
-        votes = Votes(devices.root, settings.recon_directory, datadir, surroundings.clock, settings.reclaim_age)
-        return CatchingUp(
+        votes = SyncStateStore(
+            devices.root, settings.recon_directory, datadir, surroundings.clock, settings.reclaim_age
+        )
+        return Backfill(
             votes, fs, surroundings.clock, lambda node, *arguments: calls.catch_up(node, policy_index, *arguments)
         )
 

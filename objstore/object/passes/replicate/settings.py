@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from objstore.config.settings import Kind, boolean, choice, decimal, number, setting
+from objstore.config.settings import SettingType, boolean, choice, decimal, number, setting
 from objstore.daemon.settings import WORKERS_DOC, WORKERS_MAX, DaemonSettings
 from objstore.replication.rsync_module import checked_module
 
-_handoff_delete = Kind(
+_handoff_delete = SettingType(
     lambda text: 0 if text.lower() == "auto" else _positive(text), "auto (every primary), or a whole number"
 )
-_module = Kind(checked_module, "HOST::MODULE or rsync://HOST:PORT/MODULE, with fields such as {replication_ip}")
+_module = SettingType(checked_module, "HOST::MODULE or rsync://HOST:PORT/MODULE, with fields such as {replication_ip}")
 
 
 def _positive(text: str) -> int:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from objstore.peers.failure import NodeFailure, name_of
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 
 PAUSE_S = 30.0
@@ -16,18 +16,18 @@ PAUSE_S = 30.0
 
 
 @dataclass
-class Absences:
+class TimedOutServers:
     clock: Clock
     _until: dict[tuple[str, int], float] = field(default_factory=dict)
 
-    def note(self, node: Node, failure: NodeFailure | None) -> None:
+    def note(self, node: ReplicaLocation, failure: NodeFailure | None) -> None:
         """Records the result of a request to a server."""
         if failure is not None and failure.is_timeout:
             self._until[node.replication_address] = self.clock.monotonic() + PAUSE_S
         else:
             self._until.pop(node.replication_address, None)
 
-    def of(self, node: Node) -> NodeFailure | None:
+    def of(self, node: ReplicaLocation) -> NodeFailure | None:
         """Returns the reason to skip a server, or None if it may be used."""
         if self.clock.monotonic() < self._until.get(node.replication_address, 0.0):
             return NodeFailure(f"{name_of(node)}: skipped because it timed out less than {PAUSE_S:g} s ago")

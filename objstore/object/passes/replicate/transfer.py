@@ -18,25 +18,25 @@ from functools import partial
 from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.objects.drive_source import DeviceSource, Throttle
+from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
 from objstore.replication.objects.rsync import RsyncPush
-from objstore.replication.objects.ssync_sender import InBandSender, Outcome, Subject
+from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncResult, SsyncSender
 from objstore.replication.rsync_process import watching_peer
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engine
-from objstore.storage.files.partitions import PartitionPlaces
-from objstore.storage.files.replica import Replica, body_bytes, inventory
+from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.files.replica import ObjectReplica, body_bytes, inventory
 
 _log = logging.getLogger("objstore.object-replicator")
-BETTER_IN_BAND = NodeFailure("rsync is unavailable")
+USE_SSYNC = NodeFailure("rsync is unavailable")
 
 
 @dataclass(frozen=True, slots=True)
-class Delivery:
+class TransferResult:
     """The result of a transfer.
 
     counts: The work done.
@@ -50,7 +50,7 @@ class Delivery:
 
 
 @dataclass(frozen=True, slots=True)
-class Small:
+class SmallTransferLimits:
     """The number of objects and their total size up to which a transfer always uses ssync."""
 
     objects: int = SMALL_OBJECTS
@@ -58,7 +58,7 @@ class Small:
 
 
 @dataclass
-class Deliverer:
+class ObjectTransfers:
     """The transports of the object replicator.
 
     rsync: None to use only ssync.
@@ -67,20 +67,22 @@ class Deliverer:
     """
 
     engine: Engine
-    places: PartitionPlaces
+    places: PartitionDirectories
     secrets: HashSecrets
     calls: ReplicateCalls
-    in_band: InBandSender
+    in_band: SsyncSender
     threads: DeviceThreads
     rsync: RsyncPush | None = None
     region_of_here: int | None = None
-    small: Small = Small()
+    small: SmallTransferLimits = SmallTransferLimits()
     bandwidth_kb_s: int = 0
     clock: Clock = field(default_factory=SystemClock)
     sleep: Callable[[float], object] = green.sleep
     _without_rsync: set[tuple[str, int]] = field(default_factory=set)
 
-    def bring(self, node: Node, device: str, subject: Subject, suffixes: Sequence[str]) -> Delivery:
+    def bring(
+        self, node: ReplicaLocation, device: str, subject: SsyncPartition, suffixes: Sequence[str]
+    ) -> TransferResult:
         """Pushes everything in these suffixes that the peer lacks. Raises DeviceUnavailable or OSError for the local
         drive."""
         counts: Counter[str] = Counter()
@@ -89,15 +91,17 @@ class Deliverer:
         first = list(itertools.islice(batches(found, self.small.objects + 1), 1))
         if self._uses_rsync(node) and not (first and self._is_small(device, path, first[0])):
             pushed = self._push(node, device, subject, suffixes, counts)
-            if pushed is not BETTER_IN_BAND:
-                return Delivery(counts, failure=pushed)
+            if pushed is not USE_SSYNC:
+                return TransferResult(counts, failure=pushed)
         for batch in itertools.chain(first, batches(found)):
             outcome = self._run_ssync(node, device, subject, batch, counts)
             if outcome.failure is not None:
-                return Delivery(counts, failure=outcome.failure)
-        return Delivery(counts)
+                return TransferResult(counts, failure=outcome.failure)
+        return TransferResult(counts)
 
-    def confirm(self, node: Node, device: str, subject: Subject, batch: Sequence[Replica]) -> Delivery:
+    def confirm(
+        self, node: ReplicaLocation, device: str, subject: SsyncPartition, batch: Sequence[ObjectReplica]
+    ) -> TransferResult:
         """Pushes the objects that the peer lacks, and has it confirm the whole batch. Raises the same errors as
         bring()."""
         counts: Counter[str] = Counter()
@@ -110,8 +114,8 @@ class Deliverer:
         if uses_rsync and not self._is_small(device, path, lacking):
             wanting = sorted({replica.hash_hex[-3:] for replica in lacking})
             pushed = self._push(node, device, subject, wanting, counts)
-            if pushed not in (None, BETTER_IN_BAND):
-                return Delivery(counts, first.in_sync, pushed)
+            if pushed not in (None, USE_SSYNC):
+                return TransferResult(counts, first.in_sync, pushed)
         # Sent objects are offered again, because only that response proves that they are readable and durable there.
         second = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True)
         confirmed = first.in_sync | second.in_sync
@@ -124,16 +128,16 @@ class Deliverer:
         """Forgets which peers lack rsync, so that the next pass tries it again."""
         self._without_rsync.clear()
 
-    def _is_small(self, device: str, path: str, replicas: Sequence[Replica]) -> bool:
+    def _is_small(self, device: str, path: str, replicas: Sequence[ObjectReplica]) -> bool:
         if len(replicas) > self.small.objects:
             return False
         return self.threads.run(device, body_bytes, path, replicas) <= self.small.bytes
 
-    def _uses_rsync(self, node: Node) -> bool:
+    def _uses_rsync(self, node: ReplicaLocation) -> bool:
         return self.rsync is not None and node.replication_address not in self._without_rsync
 
     def _push(
-        self, node: Node, device: str, subject: Subject, suffixes: Sequence[str], counts: Counter[str]
+        self, node: ReplicaLocation, device: str, subject: SsyncPartition, suffixes: Sequence[str], counts: Counter[str]
     ) -> NodeFailure | None:
         """Pushes by rsync. Returns None on success, USE_SSYNC if the peer's rsync is absent or busy, and the failure
         otherwise."""
@@ -156,27 +160,27 @@ class Deliverer:
         if pushed.has_no_daemon:
             self._without_rsync.add(node.replication_address)
             _log.warning("node=%s: no rsync daemon, using ssync: %s", name_of(node), pushed.failure)
-            return BETTER_IN_BAND
+            return USE_SSYNC
         if pushed.is_busy:
             _log.info("node=%s: rsync is busy, using ssync for this transfer: %s", name_of(node), pushed.failure)
-            return BETTER_IN_BAND
+            return USE_SSYNC
         # Rehash even after a failure, because some files may have arrived without the peer's knowledge.
         failure = self.calls.rehash(node, subject.policy_index, subject.partition, suffixes)
         return NodeFailure(f"{name_of(node)}: {pushed.failure}") if pushed.failure else failure
 
     def _run_ssync(
         self,
-        node: Node,
+        node: ReplicaLocation,
         device: str,
-        subject: Subject,
-        batch: Sequence[Replica],
+        subject: SsyncPartition,
+        batch: Sequence[ObjectReplica],
         counts: Counter[str],
         *,
         is_confirming: bool = False,
         sends: bool = True,
-    ) -> Outcome:
-        throttle = Throttle(self.bandwidth_kb_s, self.clock, self.sleep) if self.bandwidth_kb_s else None
-        source = DeviceSource(self.engine, self.places, self.secrets, self.threads, device, subject, throttle)
+    ) -> SsyncResult:
+        throttle = BandwidthLimit(self.bandwidth_kb_s, self.clock, self.sleep) if self.bandwidth_kb_s else None
+        source = DriveSource(self.engine, self.places, self.secrets, self.threads, device, subject, throttle)
         outcome = self.in_band.synchronise(node, subject, batch, source, is_confirming=is_confirming, sends=sends)
         counts["ssync"] += 1
         counts["objects"] += outcome.sent
@@ -184,5 +188,5 @@ class Deliverer:
         return outcome
 
 
-def _delivered(counts: Counter[str], confirmed: Collection[str], failure: NodeFailure | None) -> Delivery:
-    return Delivery(counts, frozenset(confirmed), failure)
+def _delivered(counts: Counter[str], confirmed: Collection[str], failure: NodeFailure | None) -> TransferResult:
+    return TransferResult(counts, frozenset(confirmed), failure)

@@ -5,26 +5,26 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from objstore.object.passes.update.plan import row_for_many
-from objstore.storage.files.outbox.pending_scan import Waiting
+from objstore.storage.files.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import ContainerUpdate, update_request
 
 Numbers = tuple[int, ...]
 """Positions in the rows of a batch."""
 
 
-class Batch:
+class UpdateBatch:
     """The rows of one job.
 
     policy_index: The policy of the async_pending directory that holds them.
     """
 
-    def __init__(self, policy_index: int, rows: Sequence[Waiting]) -> None:
+    def __init__(self, policy_index: int, rows: Sequence[AsyncPending]) -> None:
         self.policy_index = policy_index
         self.rows = rows
         self._made: dict[int, ContainerUpdate | None] = {}
         self._updates: dict[Numbers, tuple[dict[str, str], bytes]] = {}
 
-    def that_may_go_together(self, numbers: Iterable[int]) -> Numbers:
+    def batchable(self, numbers: Iterable[int]) -> Numbers:
         """Returns the positions of the rows that may be part of an UPDATE."""
         return tuple(number for number in numbers if self._row(number) is not None)
 

@@ -20,20 +20,20 @@ from objstore.config.settings import reads
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.hashing import HashSecrets
 from objstore.core.policy import Policies
-from objstore.daemon.context import Surroundings
+from objstore.daemon.context import DaemonContext
 from objstore.daemon.interleave import interleaved
-from objstore.daemon.pace import Pace
-from objstore.daemon.pass_ import FAILURES, Counts, Job, PassReport, Scope
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.daemon.recon import QUARANTINED_ITEMS
-from objstore.object.passes.update.batch import Batch
+from objstore.object.passes.update.batch import UpdateBatch
 from objstore.object.passes.update.oldest import OldestPending
-from objstore.object.passes.update.plan import Verdict, container_of, groups, verdict
+from objstore.object.passes.update.plan import UpdateDecision, container_of, decide, groups
 from objstore.object.passes.update.settings import ObjectUpdaterSettings
 from objstore.object.passes.update.unreported import UnreportedRows
-from objstore.peers.container_rows import Answer, ContainerRows
+from objstore.peers.container_rows import ContainerRows, RowResponse
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
-from objstore.ring.model import Node, Ring
+from objstore.ring.model import ReplicaLocation, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
@@ -43,8 +43,8 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.outbox import pending
 from objstore.storage.files.outbox.intent_markers import boot_id
-from objstore.storage.files.outbox.pending_scan import Corrupt, Waiting, Window, windows
-from objstore.storage.files.quarantine import quarantined, set_aside
+from objstore.storage.files.outbox.pending_scan import AsyncPending, BadPendingFile, PendingWindow, windows
+from objstore.storage.files.quarantine import move_to_quarantine, quarantined
 from objstore.wire.container_update import Redirect
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.request import POLICY_INDEX
@@ -53,7 +53,7 @@ _log = logging.getLogger("objstore.object-updater")
 
 
 @dataclass(frozen=True, slots=True)
-class SendRows(Job):
+class SendRowsJob(PassJob):
     """The delivery of one container's pending rows.
 
     policy_index: The policy of the async_pending directory.
@@ -63,35 +63,35 @@ class SendRows(Job):
 
     policy_index: int
     container_path: str
-    rows: tuple[Waiting, ...]
+    rows: tuple[AsyncPending, ...]
     is_deferred: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Tidy(Job):
+class CleanupJob(PassJob):
     """The removal of superseded files, corrupt files and empty directories from some suffix directories."""
 
     policy_index: int
     superseded: tuple[str, ...] = ()
-    corrupt: tuple[Corrupt, ...] = ()
+    corrupt: tuple[BadPendingFile, ...] = ()
     empty: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class CannotRead(Job):
+class UnreadableUpdatesJob(PassJob):
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class ReportAgain(Job):
+class UnreportedRowsJob(PassJob):
     """The recovery of updates after a server was killed with open changes on this drive."""
 
 
-UpdateJob = ReportAgain | SendRows | Tidy | CannotRead
+UpdateJob = UnreportedRowsJob | SendRowsJob | CleanupJob | UnreadableUpdatesJob
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class UpdaterLimits:
     """The rate limits per container.
 
     rows_per_s: The limit for one container. 0 means none.
@@ -119,15 +119,15 @@ class ObjectUpdater:
     ring: Callable[[], Ring]
     peers: ContainerRows
     clock: Clock
-    limits: Limits = Limits()
+    limits: UpdaterLimits = UpdaterLimits()
     oldest: OldestPending = field(default_factory=OldestPending)
     fs: Fs = field(default_factory=Fs)
     queue: ExpiryQueue | None = None
     name: str = "object-updater"
     _threads: DeviceThreads = field(init=False)
-    _paces: dict[int, Pace] = field(default_factory=dict, init=False)
+    _paces: dict[int, Pacer] = field(default_factory=dict, init=False)
     # The hub appends and counts, and the discovery thread pops.
-    _deferred: deque[SendRows] = field(default_factory=deque, init=False)
+    _deferred: deque[SendRowsJob] = field(default_factory=deque, init=False)
     _deferred_count: int = field(default=0, init=False)
     _deferred_until: float = field(default=0.0, init=False)
     _set_aside: int = field(default=0, init=False)
@@ -137,7 +137,7 @@ class ObjectUpdater:
 
     # Job discovery
 
-    def jobs(self, scope: Scope) -> Iterator[UpdateJob]:
+    def jobs(self, scope: PassScope) -> Iterator[UpdateJob]:
         self._deferred.clear()
         self._deferred_count = 0
         self._deferred_until = self.clock.monotonic() + self.limits.deferred_s
@@ -156,22 +156,22 @@ class ObjectUpdater:
             return 0
         return sum(found.get(policy.directory("objects"), 0) for policy in self.policies)
 
-    def _jobs_of(self, device: str, scope: Scope) -> Iterator[UpdateJob]:
+    def _jobs_of(self, device: str, scope: PassScope) -> Iterator[UpdateJob]:
         try:
             layout = DeviceLayout(self.devices.path(device))
             if scope.partitions is None and self._unreported_rows(device).is_due():
-                yield ReportAgain(f"{device}/untold", device)
+                yield UnreportedRowsJob(f"{device}/untold", device)
             for policy in self.policies:
                 if scope.has_policy(policy.index):
                     for window in windows(layout.pending(policy.index)):
                         yield from self._jobs_in(device, policy.index, window, scope)
         except (OSError, DeviceUnavailable) as error:
-            yield CannotRead(f"{device}/async_pending", device, str(error))
+            yield UnreadableUpdatesJob(f"{device}/async_pending", device, str(error))
 
-    def _jobs_in(self, device: str, policy_index: int, window: Window, scope: Scope) -> Iterator[UpdateJob]:
+    def _jobs_in(self, device: str, policy_index: int, window: PendingWindow, scope: PassScope) -> Iterator[UpdateJob]:
         base = f"{device}/async_pending/{policy_index}"
         if window.superseded or window.corrupt or window.empty:
-            yield Tidy(
+            yield CleanupJob(
                 f"{base}/tidy",
                 device,
                 policy_index,
@@ -180,17 +180,17 @@ class ObjectUpdater:
                 tuple(window.empty),
             )
         for unread in window.unreadable:
-            yield CannotRead(unread.path, device, unread.reason)
+            yield UnreadableUpdatesJob(unread.path, device, unread.reason)
         for number, (path, rows) in enumerate(groups(window.waiting)):
             if scope.partitions is None or scope.has_partition(self._partition(self.ring(), path)):
-                yield SendRows(f"{base}/{path}#{number}", device, policy_index, path, rows)
+                yield SendRowsJob(f"{base}/{path}#{number}", device, policy_index, path, rows)
 
     # Job execution
 
     def run(self, job: UpdateJob) -> Counts:
-        if isinstance(job, SendRows):
+        if isinstance(job, SendRowsJob):
             return self._send(job)
-        if isinstance(job, ReportAgain):
+        if isinstance(job, UnreportedRowsJob):
             count = self._threads.run(job.device, self._unreported_rows(job.device).run)
             if count:
                 _log.warning(
@@ -199,7 +199,7 @@ class ObjectUpdater:
                     count,
                 )
             return {"told_again": count}
-        if isinstance(job, Tidy):
+        if isinstance(job, CleanupJob):
             counts = self._threads.run(job.device, self._clean_up, job)
             for corrupt in job.corrupt:
                 _log.error("path=%r reason=%r: quarantined an invalid update", corrupt.path, corrupt.reason)
@@ -226,7 +226,7 @@ class ObjectUpdater:
         self.oldest.clear()
         return entries
 
-    def _send(self, job: SendRows) -> dict[str, int]:
+    def _send(self, job: SendRowsJob) -> dict[str, int]:
         if job.is_deferred:
             self._deferred_count -= len(job.rows)
         allowed = self._allowed(job)
@@ -237,7 +237,7 @@ class ObjectUpdater:
         if not allowed:
             return counts
         redirected = self._send_to(job, job.container_path, allowed, counts)
-        by_path: dict[str, list[Waiting]] = {}
+        by_path: dict[str, list[AsyncPending]] = {}
         for row in redirected:
             by_path.setdefault(container_of(row.update), []).append(row)
         for path, rows in by_path.items():
@@ -246,13 +246,13 @@ class ObjectUpdater:
             counts["left"] += len(again)
         return counts
 
-    def _allowed(self, job: SendRows) -> Sequence[Waiting]:
+    def _allowed(self, job: SendRowsJob) -> Sequence[AsyncPending]:
         """Returns the rows that this container's rate limit allows now."""
         if not self.limits.rows_per_s:
             return job.rows
         bucket = self.secrets.digest(*job.container_path.split("/"))[0:4]
         number = int.from_bytes(bucket, "big") % self.limits.buckets
-        pace = self._paces.setdefault(number, Pace(self.limits.rows_per_s))
+        pace = self._paces.setdefault(number, Pacer(self.limits.rows_per_s))
         if job.is_deferred:
             self._throttle(pace)
         now = self.clock.monotonic()
@@ -260,12 +260,12 @@ class ObjectUpdater:
         pace.charge(now, len(rows))
         return rows
 
-    def _throttle(self, pace: Pace) -> None:
+    def _throttle(self, pace: Pacer) -> None:
         """Waits for the rate limit. A deferred job that was requeued at once would spin."""
         while (now := self.clock.monotonic()) < self._deferred_until and (wait_s := pace.wait_s(now)) > 0:
             green.sleep(min(wait_s, self._deferred_until - now, 1.0))
 
-    def _defer(self, job: SendRows) -> int:
+    def _defer(self, job: SendRowsJob) -> int:
         """Defers rows to the end of the pass. Returns the number that exceed the limits and so wait for the next
         pass."""
         is_late = self.clock.monotonic() >= self._deferred_until
@@ -275,15 +275,17 @@ class ObjectUpdater:
         self._deferred_count += len(job.rows)
         return 0
 
-    def _send_to(self, job: SendRows, path: str, rows: Sequence[Waiting], counts: dict[str, int]) -> list[Waiting]:
+    def _send_to(
+        self, job: SendRowsJob, path: str, rows: Sequence[AsyncPending], counts: dict[str, int]
+    ) -> list[AsyncPending]:
         """Sends rows to one database, and updates or removes their files. Returns the redirected rows with their new
         targets."""
         ring = self.ring()
         partition = self._partition(ring, path)
         nodes = ring.primaries(partition)
-        batch = Batch(job.policy_index, rows)
+        batch = UpdateBatch(job.policy_index, rows)
         tasks = [green.spawn(self._send_to_node, node, partition, path, batch) for node in nodes]
-        responses: list[list[Answer | None]] = [task.join() for task in tasks]
+        responses: list[list[RowResponse | None]] = [task.join() for task in tasks]
         ids = [node.id for node in nodes]
         decisions = [self._decide(row, ids, [each[number] for each in responses]) for number, row in enumerate(rows)]
         self._threads.run(job.device, self._apply_decisions, job, rows, decisions)
@@ -293,19 +295,21 @@ class ObjectUpdater:
                 counts["success"] += 1
             elif decision.is_redirected:
                 counts["redirects"] += 1
-                redirected.append(Waiting(row.path, row.timestamp, decision.update))
+                redirected.append(AsyncPending(row.path, row.timestamp, decision.update))
             else:
                 counts[FAILURES] += 1
                 counts["left"] += 1
                 self.oldest.note(row.timestamp, row.update.account, row.update.container)
         return redirected
 
-    def _send_to_node(self, node: Node, partition: int, path: str, batch: Batch) -> list[Answer | None]:
+    def _send_to_node(
+        self, node: ReplicaLocation, partition: int, path: str, batch: UpdateBatch
+    ) -> list[RowResponse | None]:
         """Returns the replica's response for each row, or None for a row that it already has."""
         rows = batch.rows
-        responses: list[Answer | None] = [None] * len(rows)
+        responses: list[RowResponse | None] = [None] * len(rows)
         missing = [number for number, row in enumerate(rows) if node.id not in row.update.successes]
-        batched = batch.that_may_go_together(missing) if self.peers.may_take_many(node) else ()
+        batched = batch.batchable(missing) if self.peers.may_take_many(node) else ()
         if len(batched) > 1:
             response = self.peers.send_many(node, partition, path, *batch.update(batched))
             if response is not None:
@@ -318,7 +322,7 @@ class ObjectUpdater:
                 responses[number] = self.peers.send(node, partition, update.op, f"{path}/{update.obj}", headers)
         return responses
 
-    def _decide(self, row: Waiting, ids: Sequence[int], responses: Sequence[Answer | None]) -> Verdict:
+    def _decide(self, row: AsyncPending, ids: Sequence[int], responses: Sequence[RowResponse | None]) -> UpdateDecision:
         accepted: list[int] = []
         redirects: dict[int, Redirect] = {}
         for node_id, response in zip(ids, responses, strict=True):
@@ -326,14 +330,16 @@ class ObjectUpdater:
                 accepted.append(node_id)
             elif response is not None and response.redirect is not None:
                 redirects[node_id] = response.redirect
-        return verdict(row.update, ids, accepted, redirects)
+        return decide(row.update, ids, accepted, redirects)
 
     def _partition(self, ring: Ring, path: str) -> int:
         return ring.partition(self.secrets.digest(*path.split("/")))
 
     # Disk work, in a thread of the drive
 
-    def _apply_decisions(self, job: SendRows, rows: Sequence[Waiting], decisions: Sequence[Verdict]) -> None:
+    def _apply_decisions(
+        self, job: SendRowsJob, rows: Sequence[AsyncPending], decisions: Sequence[UpdateDecision]
+    ) -> None:
         layout = DeviceLayout(self.devices.path(job.device))
         for row, decision in zip(rows, decisions, strict=True):
             if decision.update is None:
@@ -341,13 +347,13 @@ class ObjectUpdater:
             elif decision.update is not row.update:
                 pending.rewrite(self.fs, layout, job.policy_index, row.path, decision.update)
 
-    def _clean_up(self, job: Tidy) -> dict[str, int]:
+    def _clean_up(self, job: CleanupJob) -> dict[str, int]:
         """Runs a cleanup job. Raises OSError, which the runner counts."""
         for path in job.superseded:
             self.fs.unlink(path)
         for corrupt in job.corrupt:
             layout = DeviceLayout(self.devices.path(job.device))
-            set_aside(self.fs, corrupt.path, layout.quarantine(job.policy_index), lambda: uuid.uuid4().hex)
+            move_to_quarantine(self.fs, corrupt.path, layout.quarantine(job.policy_index), lambda: uuid.uuid4().hex)
         for directory in job.empty:
             self._remove_if_old(directory)
         return {"superseded": len(job.superseded), "quarantined": len(job.corrupt)}
@@ -366,7 +372,7 @@ EMPTY_AGE_S = 60.0
 
 
 @reads(ObjectUpdaterSettings)
-def factory(surroundings: Surroundings[ObjectUpdaterSettings]) -> ObjectUpdater:
+def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater:
     settings, cluster, clock = surroundings.settings, surroundings.cluster, surroundings.clock
     ring = ReloadingRing(cluster.swift_dir / "container.ring.gz")
     calls = NodeClient(
@@ -379,7 +385,7 @@ def factory(surroundings: Surroundings[ObjectUpdaterSettings]) -> ObjectUpdater:
         lambda: ring.current,
         ContainerRows(calls, clock.monotonic),
         clock,
-        Limits(
+        UpdaterLimits(
             settings.max_objects_per_container_per_second,
             settings.per_container_ratelimit_buckets,
             settings.max_deferred_updates,

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from objstore.core.errors import BadRequest
 from objstore.object.updates.delivery import MAX_ROWS
 from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.outbox.pending_scan import Waiting
+from objstore.storage.files.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import UNSHARDED, ContainerUpdate, Redirect, decode
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.shard_range import may_hold_rows
@@ -20,12 +20,12 @@ def container_of(update: DeferredUpdate) -> str:
     return update.container_path or f"{update.account}/{update.container}"
 
 
-def groups(waiting: Iterable[Waiting]) -> list[tuple[str, tuple[Waiting, ...]]]:
+def groups(waiting: Iterable[AsyncPending]) -> list[tuple[str, tuple[AsyncPending, ...]]]:
     """Groups rows by account/container, with at most MAX_ROWS per group.
 
     Rows are ordered oldest first, and the group with the oldest row comes first.
     """
-    found: dict[str, list[Waiting]] = {}
+    found: dict[str, list[AsyncPending]] = {}
     for item in sorted(waiting, key=lambda item: item.timestamp):
         found.setdefault(container_of(item.update), []).append(item)
     return [
@@ -50,7 +50,7 @@ def row_for_many(update: DeferredUpdate, policy_index: int) -> ContainerUpdate |
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class UpdateDecision:
     """The action for a pending file.
 
     update: The file's new content, or None to remove the file.
@@ -61,12 +61,12 @@ class Verdict:
     is_redirected: bool = False
 
 
-_DONE = Verdict(None)
+_DONE = UpdateDecision(None)
 
 
-def verdict(
+def decide(
     update: DeferredUpdate, nodes: Collection[int], accepted: Collection[int], redirects: Mapping[int, Redirect]
-) -> Verdict:
+) -> UpdateDecision:
     """Decides what happens to a pending update after it has been sent.
 
     nodes: The ring IDs of the container's primaries.
@@ -85,14 +85,14 @@ def verdict(
     if redirects:
         newest = max(redirects.values(), key=lambda redirect: redirect.timestamp)
         if newest.container_path in (here, *update.redirect_history):
-            return Verdict(replace(update, container_path=None, successes=(), redirect_history=()))
+            return UpdateDecision(replace(update, container_path=None, successes=(), redirect_history=()))
         history = (*update.redirect_history, newest.container_path)
-        return Verdict(
+        return UpdateDecision(
             replace(update, container_path=newest.container_path, successes=(), redirect_history=history), True
         )
     successes = {*update.successes, *accepted}
     if nodes and successes.issuperset(nodes):
         return _DONE
     if successes == set(update.successes):
-        return Verdict(update)
-    return Verdict(replace(update, successes=tuple(sorted(successes))))
+        return UpdateDecision(update)
+    return UpdateDecision(replace(update, successes=tuple(sorted(successes))))

@@ -108,7 +108,7 @@ class UnreportedRows:
         if os.path.exists(pending.path_of(self.layout, policy_index, digest, row.changed_at)):
             return False
         update = DeferredUpdate(row.op, row.account, row.container, row.obj, row.headers())
-        pending.keep(self.fs, self.layout, policy_index, digest, row.changed_at, update)
+        pending.save_update(self.fs, self.layout, policy_index, digest, row.changed_at, update)
         return True
 
 

@@ -18,27 +18,27 @@ from xml.etree.ElementTree import Element
 
 from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted, text_of
-from objstore.core.uploads import KEY, PART_NUMBER_MAX, PARTS, S3_ETAG, UPLOAD_ID, State, upload_name
+from objstore.core.uploads import KEY, PART_NUMBER_MAX, PARTS, S3_ETAG, UPLOAD_ID, UploadState, upload_name
 from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Hidden, KnownSegment
+from objstore.http.wsgi.environ import HiddenTarget, KnownSegment
 from objstore.http.wsgi.response import Response
-from objstore.runtime.concurrency.bounded_map import several
-from objstore.s3.call import VERSION_ID, Call, written_version
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.s3.call import VERSION_ID, S3Call, written_version
 from objstore.s3.conditions import WriteCondition
-from objstore.s3.heartbeat import patient
+from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.policy_values import STORED as POLICY_VALUES
 from objstore.s3.operations.multipart.policy_values import continued_upload
-from objstore.s3.operations.multipart.upload import KIND, Part, Upload, kind_of
+from objstore.s3.operations.multipart.upload import KIND, MultipartUpload, UploadedPart, kind_of
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 from objstore.wire.container_update import ROW_ETAG, SENT_OVERRIDE
 
-TOGETHER = 128
+PARTS_PER_MANIFEST = 128
 """The most parts in one manifest, which then has about 30 KB."""
 _CONCURRENCY = 8
 _OBJECT_SIZE = "HTTP_X_AMZ_MP_OBJECT_SIZE"
@@ -52,7 +52,7 @@ _ROW_SIZE = f"{SENT_OVERRIDE}size"
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class RequestedPart:
     """A part as the client lists it. checksums holds the stated values by algorithm."""
 
     number: int
@@ -60,13 +60,13 @@ class Wanted:
     checksums: Mapping[str, str]
 
 
-def complete(call: Call) -> Response:
+def complete(call: S3Call) -> Response:
     upload = continued_upload(call)
-    requested = wanted_parts(parsed(call.body(), "CompleteMultipartUpload"))
-    return patient(call.environ, lambda: _complete_or_replay(call, upload, requested))
+    requested = requested_parts(parsed(call.body(), "CompleteMultipartUpload"))
+    return with_heartbeat(call.environ, lambda: _complete_or_replay(call, upload, requested))
 
 
-def _complete_or_replay(call: Call, upload: Upload, requested: Sequence[Wanted]) -> Response:
+def _complete_or_replay(call: S3Call, upload: MultipartUpload, requested: Sequence[RequestedPart]) -> Response:
     record = _Record(call, upload)
     try:
         result = _complete(call, upload, requested, record)
@@ -78,11 +78,11 @@ def _complete_or_replay(call: Call, upload: Upload, requested: Sequence[Wanted])
     return _response(call, result)
 
 
-def _complete(call: Call, upload: Upload, requested: Sequence[Wanted], record: _Record) -> _Result:
+def _complete(call: S3Call, upload: MultipartUpload, requested: Sequence[RequestedPart], record: _Record) -> _Result:
     """Validates the parts, stores the object and the completion record, and deletes the leftovers. Raises S3Error."""
     upload_headers = upload.begun()
     known = {part.number: part for part in upload.current_parts()}
-    parts = several(_CONCURRENCY, lambda each: _matching_part(upload, each, known.get(each.number)), requested)
+    parts = bounded_map(_CONCURRENCY, lambda each: _matching_part(upload, each, known.get(each.number)), requested)
     _check_sizes(call, parts)
     kind = kind_of(upload_headers)
     checksum = kind.of_parts([(part.checksum, part.size) for part in parts]) if kind is not None else None
@@ -99,16 +99,16 @@ def _complete(call: Call, upload: Upload, requested: Sequence[Wanted], record: _
 # Validating the request
 
 
-def wanted_parts(root: Element) -> list[Wanted]:
+def requested_parts(root: Element) -> list[RequestedPart]:
     """Parses the list of parts in the request's body. Raises S3Error."""
-    found: list[Wanted] = []
+    found: list[RequestedPart] = []
     for element in root.findall("Part"):
         number, etag = text_in(element, "PartNumber") or "", text_in(element, "ETag")
         if not (number.isascii() and number.isdigit()) or etag is None:
             raise S3Error("MalformedXML", "Every Part element must have a PartNumber and an ETag.")
         stated = {name: text_in(element, f"Checksum{name.upper()}") for name in checksums.SIZES}
         values = {name: value for name, value in stated.items() if value}
-        found.append(Wanted(int("0" + number.lstrip("0")[:9]), etag.strip('"').lower(), values))
+        found.append(RequestedPart(int("0" + number.lstrip("0")[:9]), etag.strip('"').lower(), values))
         if len(found) > PART_NUMBER_MAX:
             raise S3Error("InvalidArgument", f"An upload can have at most {PART_NUMBER_MAX} parts.")
         if len(found) > 1 and found[-1].number <= found[-2].number:
@@ -118,7 +118,7 @@ def wanted_parts(root: Element) -> list[Wanted]:
     return found
 
 
-def _matching_part(upload: Upload, requested: Wanted, known: Part | None) -> Part:
+def _matching_part(upload: MultipartUpload, requested: RequestedPart, known: UploadedPart | None) -> UploadedPart:
     """Returns the stored part that matches the client's entry. Raises S3Error."""
     part = known
     if part is None or part.etag != requested.etag:
@@ -131,12 +131,12 @@ def _matching_part(upload: Upload, requested: Wanted, known: Part | None) -> Par
     return part
 
 
-def _invalid(requested: Wanted, why: str) -> S3Error:
+def _invalid(requested: RequestedPart, why: str) -> S3Error:
     fields = {"PartNumber": str(requested.number), "ETag": requested.etag}
     return S3Error("InvalidPart", f"Part {requested.number} cannot be used: {why}.", fields)
 
 
-def _check_sizes(call: Call, parts: Sequence[Part]) -> None:
+def _check_sizes(call: S3Call, parts: Sequence[UploadedPart]) -> None:
     """Raises S3Error if a part is too small or the total differs from x-amz-mp-object-size."""
     least = call.settings.min_segment_size
     small = next((part for part in parts[:-1] if part.size < least), None)
@@ -149,7 +149,7 @@ def _check_sizes(call: Call, parts: Sequence[Part]) -> None:
         raise S3Error("InvalidRequest", f"The parts total {size} bytes, but x-amz-mp-object-size is {stated[:20]}.")
 
 
-def _check_checksum(call: Call, kind: ChecksumKind | None, found: Checksum | None) -> None:
+def _check_checksum(call: S3Call, kind: ChecksumKind | None, found: Checksum | None) -> None:
     """Raises S3Error if the checksum or checksum type that the client states for the whole object is wrong."""
     type_ = call.environ.get("HTTP_X_AMZ_CHECKSUM_TYPE")
     if kind is not None and kind.is_chosen and type_ not in (None, kind.type):
@@ -171,7 +171,7 @@ def _is_chosen(kind: ChecksumKind | None) -> bool:
     return kind is not None and kind.is_chosen
 
 
-def _etag(parts: Sequence[Part]) -> str:
+def _etag(parts: Sequence[UploadedPart]) -> str:
     """Returns the S3 ETag of an object that consists of these parts."""
     digests = b"".join([bytes.fromhex(part.etag) for part in parts])
     return f"{hashlib.md5(digests, usedforsecurity=False).hexdigest()}-{len(parts)}"
@@ -191,7 +191,11 @@ class _Result:
 
 
 def _store_object(
-    call: Call, upload: Upload, upload_headers: Mapping[str, str], parts: Sequence[Part], result: _Result
+    call: S3Call,
+    upload: MultipartUpload,
+    upload_headers: Mapping[str, str],
+    parts: Sequence[UploadedPart],
+    result: _Result,
 ) -> _Result:
     """Stores the object's manifest, and returns the result with the new version id. Raises S3Error."""
     condition = WriteCondition.of(call)
@@ -210,10 +214,12 @@ def _store_object(
     headers[environ_key(ROW_ETAG)] = f"; s3_etag={result.etag}"
     if result.checksum is not None:
         headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
-    if len(segments) > TOGETHER:
-        headers[environ_key(PARTS)] = f"{len(segments)}/{TOGETHER}"
-        firsts = range(0, len(segments), TOGETHER)
-        segments = several(_CONCURRENCY, lambda first: _store_nested_manifest(call, upload, segments, first), firsts)
+    if len(segments) > PARTS_PER_MANIFEST:
+        headers[environ_key(PARTS)] = f"{len(segments)}/{PARTS_PER_MANIFEST}"
+        firsts = range(0, len(segments), PARTS_PER_MANIFEST)
+        segments = bounded_map(
+            _CONCURRENCY, lambda first: _store_nested_manifest(call, upload, segments, first), firsts
+        )
     facts = {keys.SEGMENTS: segments, keys.BEFORE_COMMIT: commit.refusal}
     response = call.forward("PUT", query=_PUT_MANIFEST, headers=headers, condition=condition, facts=facts)
     if not response.is_success:
@@ -231,7 +237,7 @@ class _Commit:
     problem: The reason for a refusal.
     """
 
-    def __init__(self, upload: Upload) -> None:
+    def __init__(self, upload: MultipartUpload) -> None:
         self.problem: S3Error | None = None
         self._upload = upload
 
@@ -245,9 +251,11 @@ class _Commit:
         return None
 
 
-def _store_nested_manifest(call: Call, upload: Upload, segments: Sequence[KnownSegment], first: int) -> KnownSegment:
+def _store_nested_manifest(
+    call: S3Call, upload: MultipartUpload, segments: Sequence[KnownSegment], first: int
+) -> KnownSegment:
     """Stores a nested manifest of some parts, and returns it as a segment for the object's manifest. Raises S3Error."""
-    some = segments[first : first + TOGETHER]
+    some = segments[first : first + PARTS_PER_MANIFEST]
     name = upload.manifest_name(first + 1)
     facts = {**upload.place(name), keys.SEGMENTS: some}
     response = call.ask(
@@ -275,9 +283,9 @@ def _object_headers(upload_headers: Mapping[str, str]) -> dict[str, str]:
 class _Record:
     """The completion record, which serves repeated requests and lasts as long as the upload's parts."""
 
-    def __init__(self, call: Call, upload: Upload) -> None:
+    def __init__(self, call: S3Call, upload: MultipartUpload) -> None:
         self._call = call
-        self._entries = {keys.HIDDEN: Hidden(upload_name(State.DONE, call.key, upload.id))}
+        self._entries = {keys.HIDDEN: HiddenTarget(upload_name(UploadState.DONE, call.key, upload.id))}
         self._upload = upload.id
 
     def read(self) -> _Result | None:
@@ -308,7 +316,7 @@ class _Record:
 _VERSION = "x-object-sysmeta-objstore-version"
 
 
-def _response(call: Call, result: _Result) -> Response:
+def _response(call: S3Call, result: _Result) -> Response:
     environ = call.environ
     place = f"{url_scheme(environ)}://{environ.get('HTTP_HOST', '')}"
     content: list[tuple[str, Content]] = [

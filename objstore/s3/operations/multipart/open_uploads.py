@@ -8,12 +8,12 @@ from typing import NamedTuple
 
 from objstore.core.names import quoted
 from objstore.core.row_etag import split
-from objstore.core.uploads import AFTER_IDS, State, parse_upload, swifts_container, upload_name
+from objstore.core.uploads import AFTER_IDS, UploadState, parse_upload, swifts_container, upload_name
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Hidden
-from objstore.s3.call import Call
+from objstore.http.wsgi.environ import HiddenTarget
+from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
-from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, Parties, rows_of
+from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, UploadAccounts, rows_of
 from objstore.s3.protocol.documents import Content
 
 _SWIFTS_MARKER = re.compile(r"(.+)/([A-Za-z0-9_=-]{48})", re.DOTALL).fullmatch
@@ -21,35 +21,39 @@ _SWIFTS_PART = re.compile(r"(.+/[A-Za-z0-9_=-]{48}/)[0-9]+", re.DOTALL).fullmatc
 _AFTER_NUMBERS, _AFTER_IDS = ":", "~"
 
 
-class Begun(NamedTuple):
+class OpenUpload(NamedTuple):
     """An upload in progress. modified has the format of Swift listings, and kind is None if it is unknown."""
 
     key: str
     upload: str = ""
     modified: str = ""
     kind: ChecksumKind | None = None
-    parties: Parties = Parties()
+    parties: UploadAccounts = UploadAccounts()
 
 
-def own_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
+def own_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[OpenUpload]:
     """Yields this store's open uploads after the markers. Raises S3Error."""
-    marker = upload_name(State.OPEN, key_marker, upload_marker or AFTER_IDS) if key_marker else ""
+    marker = upload_name(UploadState.OPEN, key_marker, upload_marker or AFTER_IDS) if key_marker else ""
     while True:
-        query = f"format=json&prefix={quoted(State.OPEN.prefix + prefix)}&marker={quoted(marker)}"
-        rows = rows_of(call, call.ask("GET", query=query, facts={keys.HIDDEN: Hidden("")}))
+        query = f"format=json&prefix={quoted(UploadState.OPEN.prefix + prefix)}&marker={quoted(marker)}"
+        rows = rows_of(call, call.ask("GET", query=query, facts={keys.HIDDEN: HiddenTarget("")}))
         for row in rows:
             parsed = parse_upload(row["name"])
             if parsed is not None:
                 kind = split(row["hash"])[1].get(CHECKSUM_PARAMETER, "").replace("/", "; ")
-                yield Begun(
-                    parsed[1], parsed[2], row["last_modified"], ChecksumKind.load(kind), Parties.load(row["hash"])
+                yield OpenUpload(
+                    parsed[1],
+                    parsed[2],
+                    row["last_modified"],
+                    ChecksumKind.load(kind),
+                    UploadAccounts.load(row["hash"]),
                 )
         if not rows:
             return
         marker = rows[-1]["name"]
 
 
-def swifts_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str) -> list[Begun]:
+def swifts_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> list[OpenUpload]:
     """Returns the uploads after the markers that Swift's own S3 API created. Their parts are listed too, and
     skipped."""
     container = swifts_container(call.bucket)
@@ -57,14 +61,14 @@ def swifts_uploads(call: Call, prefix: str, key_marker: str, upload_marker: str)
         return []
     after = (key_marker, upload_marker or _AFTER_IDS) if key_marker else ("", "")
     marker = key_marker
-    uploads: list[Begun] = []
+    uploads: list[OpenUpload] = []
     while True:
         query = f"format=json&prefix={quoted(prefix)}&marker={quoted(marker)}"
         rows = rows_of(call, call.ask("GET", bucket=container, query=query))
         for row in rows:
             found = _SWIFTS_MARKER(row["name"])
             if found is not None and (found[1], found[2]) > after:
-                uploads.append(Begun(found[1], found[2], row["last_modified"]))
+                uploads.append(OpenUpload(found[1], found[2], row["last_modified"]))
         if not rows:
             return sorted(uploads)
         marker = rows[-1]["name"]

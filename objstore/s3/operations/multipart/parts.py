@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 
 from objstore.core.http.headers import environ_key, title
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.core.names import quoted
 from objstore.core.uploads import KEY, PART_NUMBER_MAX
 from objstore.http.status import HTTPStatus
@@ -14,14 +14,14 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput, SubResponse
 from objstore.s3.auth.payload import Payload
-from objstore.s3.call import Call
-from objstore.s3.heartbeat import patient
+from objstore.s3.call import S3Call
+from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.copying import COPY_BYTES_MAX, SOURCE_HEADER, VERSION_ID, CopySource
 from objstore.s3.operations.listings import limit_of
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.open_uploads import kind_elements
 from objstore.s3.operations.multipart.policy_values import continued_upload
-from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, Parties, Upload, kind_of
+from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, MultipartUpload, UploadAccounts, kind_of
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
@@ -35,12 +35,12 @@ _RANGE = re.compile(r"bytes=([0-9]{1,18})-([0-9]{1,18})").fullmatch
 _ROW_ETAG = title(ROW_ETAG)
 
 
-def put(call: Call) -> Response:
+def put(call: S3Call) -> Response:
     """Handles UploadPart, and UploadPartCopy if the request names a copy source."""
     number = _number(call)
     upload = continued_upload(call)
     if SOURCE_HEADER in call.environ:
-        return patient(call.environ, lambda: _copy(call, upload, number))
+        return with_heartbeat(call.environ, lambda: _copy(call, upload, number))
     if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
         raise S3Error("MissingContentLength")
     kind = kind_of(upload.begun())
@@ -59,7 +59,7 @@ def put(call: Call) -> Response:
     return Response(HTTPStatus.OK, headers)
 
 
-def _number(call: Call) -> int:
+def _number(call: S3Call) -> int:
     """Returns the validated partNumber. Raises S3Error."""
     text = call.query.get("partNumber", "")
     is_number = text.isascii() and text.isdigit() and len(text) < 10
@@ -70,7 +70,12 @@ def _number(call: Call) -> int:
 
 
 def _store_part(
-    call: Call, upload: Upload, number: int, payload: Payload, kind: ChecksumKind | None, headers: Mapping[str, str]
+    call: S3Call,
+    upload: MultipartUpload,
+    number: int,
+    payload: Payload,
+    kind: ChecksumKind | None,
+    headers: Mapping[str, str],
 ) -> tuple[SubResponse, str]:
     """Stores a part, and returns the successful response and the part's ETag. Raises S3Error."""
     if kind is not None:
@@ -91,7 +96,7 @@ def _store_part(
 class _CommitHooks:
     """The callbacks that the proxy runs when a part's body has arrived. problem is the reason for a refusal."""
 
-    def __init__(self, upload: Upload, number: int, payload: Payload) -> None:
+    def __init__(self, upload: MultipartUpload, number: int, payload: Payload) -> None:
         self.problem: S3Error | None = None
         self._upload = upload
         self._number = number
@@ -121,7 +126,7 @@ class _CommitHooks:
         return {title(checksums.STORED): found.stored, _ROW_ETAG: row}
 
 
-def _copy(call: Call, upload: Upload, number: int) -> Response:
+def _copy(call: S3Call, upload: MultipartUpload, number: int) -> Response:
     source = CopySource.of(call)
     found = source.head(call)
     span = _span(call, int(found.get("content-length", "0")))
@@ -151,17 +156,17 @@ def _copy(call: Call, upload: Upload, number: int) -> Response:
     return Response(HTTPStatus.OK, shown, document("CopyPartResult", content))
 
 
-def _span(call: Call, size: int) -> Span:
+def _span(call: S3Call, size: int) -> ByteSpan:
     """Returns the byte range of the source that the client requests. Raises S3Error."""
     text = call.environ.get("HTTP_X_AMZ_COPY_SOURCE_RANGE")
     if text is None:
-        span = Span(0, size)
+        span = ByteSpan(0, size)
     else:
         match = _RANGE(text)
         if match is None or int(match[1]) > int(match[2]):
             why = "x-amz-copy-source-range must have the form bytes=first-last."
             raise S3Error("InvalidArgument", why, {"ArgumentName": "x-amz-copy-source-range"})
-        span = Span(int(match[1]), int(match[2]) + 1)
+        span = ByteSpan(int(match[1]), int(match[2]) + 1)
         if span.stop > size:
             raise S3Error("InvalidRange", f"The range ends beyond the source, which has {size} bytes.")
     if span.size > COPY_BYTES_MAX:
@@ -169,8 +174,8 @@ def _span(call: Call, size: int) -> Span:
     return span
 
 
-def list_parts(call: Call) -> Response:
-    upload = Upload.of(call)
+def list_parts(call: S3Call) -> Response:
+    upload = MultipartUpload.of(call)
     upload_headers = upload.begun()
     kind = kind_of(upload_headers)
     limit = limit_of(call, "max-parts", call.settings.max_parts_listing)
@@ -181,7 +186,7 @@ def list_parts(call: Call) -> Response:
         ("Bucket", call.bucket),
         ("Key", call.key),
         ("UploadId", upload.id),
-        *Parties.load(upload_headers.get(KIND, "")).elements(call.owner),
+        *UploadAccounts.load(upload_headers.get(KIND, "")).elements(call.owner),
         ("StorageClass", "STANDARD"),
         ("PartNumberMarker", marker),
         ("NextPartNumberMarker", shown[-1].number if shown else marker),

@@ -18,8 +18,8 @@ from objstore.core.object_tags import stored_tags
 from objstore.http.wsgi.environ import S3_REQUEST
 from objstore.s3.access.settings import access_of
 from objstore.s3.actions import amend
-from objstore.s3.call import Call
-from objstore.s3.operations.multipart.upload import Upload
+from objstore.s3.call import S3Call
+from objstore.s3.operations.multipart.upload import MultipartUpload
 
 STORED = "x-object-sysmeta-objstore-upload-conditions"
 """A header of the upload's record: the values of s3:x-amz-… keys, encoded as a query. The tags are stored anyway."""
@@ -28,7 +28,7 @@ _STORED_BYTES_MAX = 4096
 """Other servers accept header lines of 8 KiB. The parts of an upload with longer grants have no values for them."""
 
 
-def stored_headers(call: Call) -> dict[str, str]:
+def stored_headers(call: S3Call) -> dict[str, str]:
     """Returns the headers that CreateMultipartUpload stores with the upload, as environ keys."""
     request: S3Request = call.environ[S3_REQUEST]
     kept = {key: value for key, value in request.values.items() if key.startswith("s3:x-amz-")}
@@ -36,13 +36,13 @@ def stored_headers(call: Call) -> dict[str, str]:
     return {environ_key(STORED): text} if 0 < len(text) <= _STORED_BYTES_MAX else {}
 
 
-def continued_upload(call: Call) -> Upload:
+def continued_upload(call: S3Call) -> MultipartUpload:
     """Returns the upload that UploadPart or CompleteMultipartUpload names. Raises S3Error."""
-    upload = Upload.of(call)
+    upload = MultipartUpload.of(call)
     session = call.signed.key.session if call.signed is not None else None
     if access_of(call, call.bucket_info).policy is not None or (session is not None and session.policy is not None):
         # The client's own permission is checked by the first subrequest after this one.
-        record = Upload(call, upload.id, is_authorized=True).ask("HEAD", upload.name)
+        record = MultipartUpload(call, upload.id, is_authorized=True).ask("HEAD", upload.name)
         record.discard()
         if record.is_success:
             amend(call.environ, _loaded(record.headers))

@@ -18,24 +18,24 @@ from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import (
     MARKS_HUNDREDS,
     PART_NUMBER_MAX,
-    State,
-    again_name,
+    UploadState,
     hidden_container,
     is_id,
     manifest_name,
     part_name,
     parts_prefix,
+    replaced_marker_name,
     swifts_container,
     swifts_prefix,
     upload_name,
 )
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
-from objstore.http.wsgi.environ import Hidden
+from objstore.http.wsgi.environ import HiddenTarget
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.runtime.concurrency.bounded_map import several
-from objstore.s3.call import Call
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.protocol import checksums
@@ -51,7 +51,7 @@ CHECKSUM_PARAMETER = "checksum"
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class UploadedPart:
     """A stored part. modified has the format of Swift listings."""
 
     number: int
@@ -61,10 +61,10 @@ class Part:
     checksum: Checksum | None = None
 
 
-class Upload:
+class MultipartUpload:
     """One multipart upload of the call's key. container is the name, as text, of the container with its parts."""
 
-    def __init__(self, call: Call, upload: str, *, is_authorized: bool = False) -> None:
+    def __init__(self, call: S3Call, upload: str, *, is_authorized: bool = False) -> None:
         """is_authorized lets the client see the parts, which otherwise requires permission to write to the bucket."""
         self.id = upload
         self._is_authorized = is_authorized
@@ -75,7 +75,7 @@ class Upload:
         self._prefix = swifts_prefix(call.key, upload) if self._is_swifts else parts_prefix(upload)
 
     @classmethod
-    def of(cls, call: Call) -> Upload:
+    def of(cls, call: S3Call) -> MultipartUpload:
         """Returns the upload that the request's uploadId names. Raises S3Error."""
         upload = call.query["uploadId"]
         if not upload or "/" in upload or "\0" in upload:
@@ -87,7 +87,7 @@ class Upload:
         """The name of the upload's record."""
         if self._is_swifts:
             return self._prefix[:-1]
-        return upload_name(State.OPEN, self._call.key, self.id)
+        return upload_name(UploadState.OPEN, self._call.key, self.id)
 
     def part_name(self, number: int) -> str:
         return f"{self._prefix}{number}" if self._is_swifts else part_name(self.id, number)
@@ -100,11 +100,11 @@ class Upload:
         """Returns the environ entries that redirect S3Call.forward() to the named object of this upload."""
         if self._is_swifts:
             return {"PATH_INFO": wsgi_of(self._call.path(self._call.account, self.container, name))}
-        return {keys.HIDDEN: Hidden(name)}
+        return {keys.HIDDEN: HiddenTarget(name)}
 
     def ask(self, method: str, name: str, *, query: str = "", headers: Mapping[str, str] | None = None) -> SubResponse:
         """Sends a subrequest for an object of the upload, or for its container if the name is ""."""
-        bucket, key, facts = self._call.bucket, self._call.target.key, {keys.HIDDEN: Hidden(name)}
+        bucket, key, facts = self._call.bucket, self._call.target.key, {keys.HIDDEN: HiddenTarget(name)}
         if self._is_swifts:
             bucket, key, facts = self.container, name or None, {}
         return self._call.ask(
@@ -131,7 +131,7 @@ class Upload:
             names = [self.name, *(self.part_name(part.number) for part in self.parts())]
             self.delete(names)
             return
-        facts = {keys.HIDDEN: Hidden(self.name, takes_parts=True)}
+        facts = {keys.HIDDEN: HiddenTarget(self.name, takes_parts=True)}
         response = self._call.ask("DELETE", key=self._call.key, facts=facts)
         response.discard()
         if response.status == HTTPStatus.NOT_FOUND:
@@ -141,7 +141,7 @@ class Upload:
 
     def delete(self, names: Sequence[str]) -> None:
         """Deletes the named objects of the upload. Raises S3Error."""
-        for response in several(_DELETE_CONCURRENCY, lambda name: self.ask("DELETE", name), names):
+        for response in bounded_map(_DELETE_CONCURRENCY, lambda name: self.ask("DELETE", name), names):
             response.discard()
             if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
                 raise self._call.failure(response)
@@ -151,7 +151,7 @@ class Upload:
 
     # Parts
 
-    def parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[Part]:
+    def parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[UploadedPart]:
         """Returns the listed parts whose numbers are greater than `after`, in order. Raises S3Error."""
         if self._is_swifts:
             # These numbers have no leading zeros, so the listing has 10 before 2.
@@ -164,7 +164,7 @@ class Upload:
                 break
         return found
 
-    def current_parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[Part]:
+    def current_parts(self, after: int = 0, most: int = PART_NUMBER_MAX) -> list[UploadedPart]:
         """Works like parts(), but queries the object servers for parts that may have been replaced. Raises S3Error.
 
         The listing row of a replaced part can be out of date.
@@ -173,12 +173,12 @@ class Upload:
         if not found:
             return found
         hundreds = self._replaced(sorted({part.number // 100 for part in found}))
-        current = several(
+        current = bounded_map(
             _READ_CONCURRENCY, lambda part: self.part(part.number) if part.number // 100 in hundreds else part, found
         )
         return [part for part in current if part is not None]
 
-    def completed_part(self, position: int, count: int) -> Part | None:
+    def completed_part(self, position: int, count: int) -> UploadedPart | None:
         """Returns the part at a position, counted from 1, of a completed upload with `count` parts. Raises S3Error.
 
         The client may have skipped part numbers. The result is None while unused parts still make the position
@@ -200,8 +200,8 @@ class Upload:
         if old is None or (checksum is not None and old.checksum == checksum):
             return
         # The marker for this group of 100 parts comes first, because readers check it only if the other marker exists.
-        self._create_marker(again_name(self.id, number // 100))
-        self._create_marker(again_name(self.id))
+        self._create_marker(replaced_marker_name(self.id, number // 100))
+        self._create_marker(replaced_marker_name(self.id))
 
     def _create_marker(self, name: str) -> None:
         """Creates a replacement marker. Raises S3Error."""
@@ -216,12 +216,14 @@ class Upload:
         """Returns those groups of 100 parts in which a part may have been replaced. Raises S3Error."""
         if self._is_swifts:
             return hundreds  # Swift's servers do not record replacements.
-        marker = self._read_marker(again_name(self.id))
+        marker = self._read_marker(replaced_marker_name(self.id))
         if marker is None:
             return ()
         if MARKS_HUNDREDS not in marker:
             return hundreds
-        markers = several(_READ_CONCURRENCY, lambda hundred: self._read_marker(again_name(self.id, hundred)), hundreds)
+        markers = bounded_map(
+            _READ_CONCURRENCY, lambda hundred: self._read_marker(replaced_marker_name(self.id, hundred)), hundreds
+        )
         return {hundred for hundred, found in zip(hundreds, markers, strict=True) if found is not None}
 
     def _read_marker(self, name: str) -> Mapping[str, str] | None:
@@ -234,7 +236,7 @@ class Upload:
             raise self._call.failure(response)
         return response.headers
 
-    def _listed(self, marker: str, most: int = PART_NUMBER_MAX) -> Iterator[Part]:
+    def _listed(self, marker: str, most: int = PART_NUMBER_MAX) -> Iterator[UploadedPart]:
         """Yields the listed parts after the marker. A small `most` limits the page size; otherwise pages are full."""
         limit = f"&limit={most}" if most <= self._call.settings.max_bucket_listing else ""
         while True:
@@ -248,7 +250,7 @@ class Upload:
                 return
             marker = rows[-1]["name"]
 
-    def part(self, number: int) -> Part | None:
+    def part(self, number: int) -> UploadedPart | None:
         """Returns a part as the object servers have it, regardless of the listing. Raises S3Error."""
         response = self.ask("HEAD", self.part_name(number), headers={"x-newest": "true"})
         response.discard()
@@ -259,17 +261,17 @@ class Upload:
         headers = response.headers
         checksum = Checksum.load(headers.get(checksums.STORED, ""))
         modified = Timestamp.parse(headers["x-timestamp"]).isoformat
-        return Part(number, headers["etag"].strip('"'), int(headers["content-length"]), modified, checksum)
+        return UploadedPart(number, headers["etag"].strip('"'), int(headers["content-length"]), modified, checksum)
 
 
-class Parties(NamedTuple):
+class UploadAccounts(NamedTuple):
     """The account that created an upload and the account that will own its object. "" means the bucket's owner."""
 
     initiator: str = ""
     owner: str = ""
 
     @classmethod
-    def load(cls, text: str) -> Parties:
+    def load(cls, text: str) -> UploadAccounts:
         """Parses the upload's KIND header or the hash of its row."""
         parameters = split(text)[1]
         return cls(*(unquote(parameters.get(name, "")) for name in cls._fields))
@@ -291,7 +293,7 @@ def kind_of(headers: Mapping[str, str]) -> ChecksumKind | None:
     return ChecksumKind.load(headers.get(KIND, ""))
 
 
-def rows_of(call: Call, answer: SubResponse) -> list[Row]:
+def rows_of(call: S3Call, answer: SubResponse) -> list[Row]:
     """Returns the rows of a listing response. A missing container has none. Raises S3Error."""
     if answer.status in (HTTPStatus.NOT_FOUND, HTTPStatus.NO_CONTENT):
         answer.discard()
@@ -302,8 +304,8 @@ def rows_of(call: Call, answer: SubResponse) -> list[Row]:
     return found
 
 
-def _part(number: int, row: Row) -> Part:
+def _part(number: int, row: Row) -> UploadedPart:
     etag, parameters = split(row["hash"])
     algorithm, _, value = parameters.get(CHECKSUM_PARAMETER, "").partition(":")
     checksum = Checksum(algorithm, value) if algorithm in checksums.SIZES else None
-    return Part(number, etag, row["bytes"], row["last_modified"], checksum)
+    return UploadedPart(number, etag, row["bytes"], row["last_modified"], checksum)

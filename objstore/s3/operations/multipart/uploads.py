@@ -18,12 +18,12 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import SystemClock
 from objstore.s3.access.initial import new_object_headers
-from objstore.s3.call import Call
+from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.operations.multipart import policy_values
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
-from objstore.s3.operations.multipart.open_uploads import Begun, kind_elements, own_uploads, swifts_uploads
-from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, Parties, Upload
+from objstore.s3.operations.multipart.open_uploads import OpenUpload, kind_elements, own_uploads, swifts_uploads
+from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, MultipartUpload, UploadAccounts
 from objstore.s3.operations.objects import check_storage_class
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document
@@ -38,10 +38,10 @@ _EMPTY_ETAG = "d41d8cd98f00b204e9800998ecf8427e"
 _UPLOADS_MAX = 1000
 
 
-def create(call: Call) -> Response:
+def create(call: S3Call) -> Response:
     check_storage_class(call)
     kind = ChecksumKind.of_request(call.environ)
-    upload = Upload(call, new_id(SystemClock().now(), os.urandom(8)))
+    upload = MultipartUpload(call, new_id(SystemClock().now(), os.urandom(8)))
     headers = policy_values.stored_headers(call)
     headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
     parties = _parties(call, headers).parameters
@@ -59,19 +59,19 @@ def create(call: Call) -> Response:
     return Response(HTTPStatus.OK, shown, document("InitiateMultipartUploadResult", content))
 
 
-def _parties(call: Call, headers: Mapping[str, str]) -> Parties:
+def _parties(call: S3Call, headers: Mapping[str, str]) -> UploadAccounts:
     """Returns the upload's accounts. headers holds the future object's headers, as environ keys."""
     grants = stored_grants(headers.get(environ_key(OBJECT_ACL), ""))
     accounts = (call.signed.key.owner if call.signed is not None else "", grants.owner if grants is not None else "")
-    return Parties(*("" if account == call.owner else account for account in accounts))
+    return UploadAccounts(*("" if account == call.owner else account for account in accounts))
 
 
-def abort(call: Call) -> Response:
-    Upload.of(call).end()
+def abort(call: S3Call) -> Response:
+    MultipartUpload.of(call).end()
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def list_uploads(call: Call) -> Response:
+def list_uploads(call: S3Call) -> Response:
     query = call.query
     limit = limit_of(call, "max-uploads", _UPLOADS_MAX)
     key_marker, prefix, delimiter = query.get("key-marker", ""), query.get("prefix", ""), query.get("delimiter", "")
@@ -98,7 +98,7 @@ def list_uploads(call: Call) -> Response:
     return Response(HTTPStatus.OK, XML, document("ListMultipartUploadsResult", content))
 
 
-def _element(call: Call, upload: Begun, key: str) -> Content:
+def _element(call: S3Call, upload: OpenUpload, key: str) -> Content:
     return [
         ("Key", key),
         ("UploadId", upload.upload),
@@ -109,7 +109,7 @@ def _element(call: Call, upload: Begun, key: str) -> Content:
     ]
 
 
-def _listed(call: Call, prefix: str, delimiter: str, key_marker: str, upload_marker: str) -> Iterator[Begun]:
+def _listed(call: S3Call, prefix: str, delimiter: str, key_marker: str, upload_marker: str) -> Iterator[OpenUpload]:
     """Yields the uploads after the markers, in order. A common prefix is yielded as one entry without an upload id."""
     common = common_prefix(key_marker, prefix, delimiter)
     for upload in merge(
@@ -118,7 +118,7 @@ def _listed(call: Call, prefix: str, delimiter: str, key_marker: str, upload_mar
         if common and upload.key.startswith(common):
             continue
         common = common_prefix(upload.key, prefix, delimiter)
-        yield Begun(common) if common else upload
+        yield OpenUpload(common) if common else upload
 
 
 OPERATIONS = {

@@ -35,7 +35,7 @@ _VALUE_BYTES = 8
 _NAME_CHARS = 32
 
 
-class Mark:
+class IntentMarkerFile:
     """The intent marker of this process on one drive."""
 
     def __init__(self, fs: Fs, fd: int, path: str) -> None:
@@ -62,7 +62,7 @@ class Mark:
 
 
 @dataclass(frozen=True, slots=True)
-class Abandoned:
+class AbandonedMarker:
     """The marker of a dead process, locked by the process that found it.
 
     fd: The descriptor that holds the lock. abandoned() closes it.
@@ -79,7 +79,7 @@ def boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def make_mark(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> Mark:
+def create_marker(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> IntentMarkerFile:
     """Creates a durable, locked marker that records an open change. Raises OSError."""
     directory = layout.unreported()
     fs.make_directories(directory)
@@ -97,10 +97,10 @@ def make_mark(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> Mark:
         os.close(fd)
         fs.unlink(temporary)
         raise
-    return Mark(fs, fd, path)
+    return IntentMarkerFile(fs, fd, path)
 
 
-def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[Abandoned]:
+def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[AbandonedMarker]:
     """Yields the markers of dead processes. Each stays locked until the next one is requested. Raises OSError."""
     for path in _paths(layout):
         try:
@@ -109,7 +109,7 @@ def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[Abandoned]:
             continue
         try:
             if fs.hold(fd):
-                yield Abandoned(path, fd, _since(fd, boot, is_alive=False))
+                yield AbandonedMarker(path, fd, _since(fd, boot, is_alive=False))
         finally:
             os.close(fd)
 

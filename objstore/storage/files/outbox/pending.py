@@ -51,7 +51,7 @@ def path_of(layout: DeviceLayout, policy_index: int, hash_hex: str, timestamp: T
     return f"{layout.pending(policy_index)}/{suffix_of(hash_hex)}/{hash_hex}-{timestamp.internal}"
 
 
-def keep(
+def save_update(
     fs: Fs, layout: DeviceLayout, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
 ) -> str:
     """Durably stores an update as an async pending, and returns its path."""

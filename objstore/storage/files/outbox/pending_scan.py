@@ -27,7 +27,7 @@ _HASH = re.compile(r"[0-9a-f]{32}")
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class AsyncPending:
     """One update and the path of its file. `timestamp` comes from the file name, and orders the updates of one hash."""
 
     path: str
@@ -36,13 +36,13 @@ class Waiting:
 
 
 @dataclass(frozen=True, slots=True)
-class Corrupt:
+class BadPendingFile:
     path: str
     reason: str
 
 
 @dataclass(slots=True)
-class Window:
+class PendingWindow:
     """The contents of a batch of suffix directories.
 
     superseded: The files that a newer file of the same hash makes unnecessary.
@@ -50,24 +50,24 @@ class Window:
     unreadable: The files that the drive failed to read. They may be intact.
     """
 
-    waiting: list[Waiting] = field(default_factory=list)
+    waiting: list[AsyncPending] = field(default_factory=list)
     superseded: list[str] = field(default_factory=list)
-    corrupt: list[Corrupt] = field(default_factory=list)
+    corrupt: list[BadPendingFile] = field(default_factory=list)
     empty: list[str] = field(default_factory=list)
-    unreadable: list[Corrupt] = field(default_factory=list)
+    unreadable: list[BadPendingFile] = field(default_factory=list)
     file_count: int = 0
 
 
-def windows(directory: str) -> Iterator[Window]:
+def windows(directory: str) -> Iterator[PendingWindow]:
     """Yields the batches of an async_pending directory, which need not exist. Raises OSError if it cannot be read."""
-    window = Window()
+    window = PendingWindow()
     for suffix in _entries(directory):
         if not _SUFFIX.fullmatch(suffix):
             continue
         _scan_suffix(f"{directory}/{suffix}", window)
         if window.file_count >= READ_AT_ONCE:
             yield window
-            window = Window()
+            window = PendingWindow()
     if window.file_count or window.empty:
         yield window
 
@@ -79,7 +79,7 @@ def _entries(directory: str) -> list[str]:
         return []
 
 
-def _scan_suffix(directory: str, window: Window) -> None:
+def _scan_suffix(directory: str, window: PendingWindow) -> None:
     names = _entries(directory)
     if not names:
         window.empty.append(directory)
@@ -94,7 +94,7 @@ def _scan_suffix(directory: str, window: Window) -> None:
         _read_newest(sorted(files, reverse=True), window)
 
 
-def _read_newest(files: list[tuple[Timestamp, str]], window: Window) -> None:
+def _read_newest(files: list[tuple[Timestamp, str]], window: PendingWindow) -> None:
     """Reads the files of one hash, newest first, and skips those that are superseded.
 
     An update supersedes everything up to the timestamp of its data. The data of a POST is older than the POST. A PUT
@@ -120,7 +120,7 @@ def _parsed(name: str) -> tuple[str, Timestamp] | None:
         return None
 
 
-def _read(path: str, timestamp: Timestamp, window: Window) -> Timestamp | None:
+def _read(path: str, timestamp: Timestamp, window: PendingWindow) -> Timestamp | None:
     """Adds a file to the window, and returns the data timestamp of its update, or None if it cannot be read."""
     try:
         content = _content(path)
@@ -128,17 +128,17 @@ def _read(path: str, timestamp: Timestamp, window: Window) -> Timestamp | None:
         return None
     except OSError as error:
         found = window.corrupt if error.errno in _NO_FILE else window.unreadable
-        found.append(Corrupt(path, error.strerror or str(error)))
+        found.append(BadPendingFile(path, error.strerror or str(error)))
         return None
     if len(content) > FILE_BYTES_MAX:
-        window.corrupt.append(Corrupt(path, f"longer than {FILE_BYTES_MAX} bytes"))
+        window.corrupt.append(BadPendingFile(path, f"longer than {FILE_BYTES_MAX} bytes"))
         return None
     try:
         update = decode(content)
     except ValueError as error:
-        window.corrupt.append(Corrupt(path, str(error)))
+        window.corrupt.append(BadPendingFile(path, str(error)))
         return None
-    window.waiting.append(Waiting(path, timestamp, update))
+    window.waiting.append(AsyncPending(path, timestamp, update))
     return _data_timestamp(update, timestamp)
 
 

@@ -11,7 +11,7 @@ from objstore.account.passes.reap import AccountReaper
 from objstore.account.passes.reap_plan import SHARED_FOR_S
 from objstore.core.names import wsgi_of
 from objstore.core.timestamp import Timestamp
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, Scope
+from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
 from objstore.db.merge import ContainerRow
 from objstore.http.client.api import request
 from objstore.peers.direct_client import DirectClient
@@ -226,6 +226,6 @@ def test_scope_narrows_the_jobs(world):
     found = [
         job
         for position in range(3)
-        for job in world.reaper(position).jobs(Scope(partitions=frozenset({partition + 1})))
+        for job in world.reaper(position).jobs(PassScope(partitions=frozenset({partition + 1})))
     ]
     assert found == []

@@ -5,7 +5,7 @@ import json
 import re
 from array import array
 
-from objstore.account.passes.reap import AccountReaper, Reap
+from objstore.account.passes.reap import AccountReaper, ReapContainerJob
 from objstore.peers.direct_client import DirectClient
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.clock import SystemClock
@@ -42,7 +42,7 @@ def test_our_reaper_asks_as_recorded(tmp_path):
             Devices(tmp_path, False), lambda name: ring, frozenset(), 0, SECRETS, POLICIES, peers, clock
         )
         with contextlib.closing(peers):
-            counts = reaper.run(Reap("key", "sdb1", "AUTH_reap", "rc", 0.0))
+            counts = reaper.run(ReapContainerJob("key", "sdb1", "AUTH_reap", "rc", 0.0))
     assert counts == {"objects_deleted": 1, "containers_deleted": 1, "success": 1}
     assert [shape(asked.method, asked.target, asked.header_lines) for asked in server.asked] == [
         shape(each["request"]["method"], each["request"]["path"], each["request"]["headers"]) for each in talk

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.account.passes.uploads import AccountUploadReaper, is_turn
+from objstore.account.passes.uploads import AccountUploadReaper, is_responsible
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import hidden_container
 from objstore.daemon.pass_ import EVERYTHING
@@ -128,6 +128,6 @@ def test_nothing_is_left_behind_a_bucket_that_is_gone(nodes, s3, bucket, upload)
 
 
 def test_a_bucket_is_the_business_of_one_at_a_time_and_of_each_in_turn():
-    turns = [[is_turn("c", index, 3, hours * 3600) for index in range(3)] for hours in (0, 6, 12)]
+    turns = [[is_responsible("c", index, 3, hours * 3600) for index in range(3)] for hours in (0, 6, 12)]
     assert [sum(turn) for turn in turns] == [1, 1, 1]
     assert all(any(turn[index] for turn in turns) for index in range(3))

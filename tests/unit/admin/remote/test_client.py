@@ -9,12 +9,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from objstore import __version__
-from objstore.admin.remote.client import Console, ConsoleError
-from objstore.admin.remote.errors import Refusal, refusal_of, refusal_to_json
+from objstore.admin.remote.client import ConsoleClient, ConsoleError
+from objstore.admin.remote.errors import ConsoleRefusal, refusal_from_json, refusal_to_json
 from objstore.admin.rings import UnknownNode
 from objstore.admin.users.user_file import UserError
-from objstore.client.connections import Trust
-from objstore.client.login import Given, PasswordV1
+from objstore.client.connections import TlsTrust
+from objstore.client.login import ExistingToken, PasswordV1
 from objstore.cluster.rebalance.coordinator import VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
@@ -67,8 +67,8 @@ def storage(version=__version__, endpoint="http://storage.invalid"):
     return 200, {}, {"endpoint": endpoint, "version": version, "logins": ["key"]}
 
 
-def ask(web, login=lambda _: Given("http://s/v1/A", "t0ken"), trust=None):
-    console = Console(web.address, login, trust or Trust())
+def ask(web, login=lambda _: ExistingToken("http://s/v1/A", "t0ken"), trust=None):
+    console = ConsoleClient(web.address, login, trust or TlsTrust())
     try:
         return console.ask(Fields.plain, "GET", "users")
     finally:
@@ -84,7 +84,7 @@ def test_the_token_goes_to_the_console():
 def test_a_token_that_has_ended_is_replaced_once():
     with serving({"/api/v1/storage": storage(), "/api/v1/users": (200, {}, {})}) as web:
         tokens = iter(["old", "new", "newest"])
-        console = Console(web.address, lambda _: Given("http://s/v1/A", next(tokens)), Trust())
+        console = ConsoleClient(web.address, lambda _: ExistingToken("http://s/v1/A", next(tokens)), TlsTrust())
         console.ask(Fields.plain, "GET", "users")
         web.answers["/api/v1/users"] = 401, {}, {"error": "expected the token of a user in X-Auth-Token"}
         with pytest.raises(ConsoleError, match="expected the token"):
@@ -99,7 +99,7 @@ def test_a_certificate_is_checked_and_no_key_goes_to_a_place_without_one(tmp_pat
     with serving({}) as plain, serving({"/api/v1/storage": storage(endpoint=plain.address)}, pair) as web:
         with pytest.raises(ConsoleError, match="CERTIFICATE_VERIFY_FAILED"):
             ask(web)
-        trust = Trust(str(authority.ca_file))
+        trust = TlsTrust(str(authority.ca_file))
         with pytest.raises(ConsoleError, match="does not use TLS"):
             ask(web, lambda endpoint: PasswordV1(f"{endpoint}/auth/v1.0", "a:b", "k"), trust)
         assert plain.asked == []
@@ -147,10 +147,10 @@ def test_another_release_is_named_when_it_answers_otherwise(answer):
         ChangeRefused("no", "never"),
         UserError("no user a:b"),
         UnknownNode("n9: no node has that name"),
-        Refusal("else", 409),
+        ConsoleRefusal("else", 409),
     ],
     ids=lambda error: type(error).__name__,
 )
 def test_an_error_is_the_same_on_both_ends(error):
-    found = refusal_of(Fields.parse(json.dumps(refusal_to_json(error)).encode(), "answer"), 409)
+    found = refusal_from_json(Fields.parse(json.dumps(refusal_to_json(error)).encode(), "answer"), 409)
     assert (type(found), str(found), vars(found)) == (type(error), str(error), vars(error))

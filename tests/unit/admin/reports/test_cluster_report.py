@@ -2,8 +2,8 @@
 
 import pytest
 
-from objstore.admin.fan_out import Answers
-from objstore.admin.reports.cluster_report import checked, put_together
+from objstore.admin.fan_out import NodeResponses
+from objstore.admin.reports.cluster_report import merge_reports, validate_report
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.ring.formats.ring_file import load
@@ -28,12 +28,12 @@ def report(name, *reasons, lost=()):
 
 
 def others(**reports):
-    return Answers({name: checked(Fields(each, name)) for name, each in reports.items()})
+    return NodeResponses({name: validate_report(Fields(each, name)) for name, each in reports.items()})
 
 
 def test_every_machine_has_its_nodes_and_reasons_and_the_worst_verdict_counts(directory):
     stale = reason("replication", "n2", "object replication of n2 ended its last pass 9 days ago", "DATA AT RISK")
-    found = put_together(directory, report("n1", reason("full", "n1", "n1 d1: full")), others(n2=report("n2", stale)))
+    found = merge_reports(directory, report("n1", reason("full", "n1", "n1 d1: full")), others(n2=report("n2", stale)))
     assert found["verdict"] == "DATA AT RISK"
     assert [node["name"] for node in found["nodes"]] == ["n1", "n2"]
     assert [(each["node"], each["machine"]) for each in found["reasons"]] == [("n2", "n2"), ("n1", "")]
@@ -41,8 +41,8 @@ def test_every_machine_has_its_nodes_and_reasons_and_the_worst_verdict_counts(di
 
 def test_a_node_that_is_silent_is_named_once(directory):
     heard = reason("unknown", "n2", "n2: its agent does not answer")
-    silent = Answers({}, {"n2": "Connection refused", "n3": "no answer"})
-    found = put_together(directory, report("n1", heard), silent)
+    silent = NodeResponses({}, {"n2": "Connection refused", "n3": "no answer"})
+    found = merge_reports(directory, report("n1", heard), silent)
     assert [(node["name"], node["state"], node.get("problem")) for node in found["nodes"]] == [
         ("n1", "ready", None),
         ("n2", "silent", "Connection refused"),
@@ -57,7 +57,7 @@ def test_a_node_that_is_silent_is_named_once(directory):
 def test_what_others_say_of_others_is_not_repeated(directory):
     told = [reason("unknown", "n1", "n1: its agent does not answer"), reason("ring", "n1", "n1: its ring differs")]
     own = reason("unknown", "n2", "n2: its disks did not answer within 1.5 s")
-    found = put_together(directory, report("n1"), others(n2=report("n2", *told, own)))
+    found = merge_reports(directory, report("n1"), others(n2=report("n2", *told, own)))
     assert [each["text"] for each in found["reasons"]] == [own["text"]]
 
 
@@ -65,7 +65,7 @@ def test_copies_that_are_missing_on_two_machines_are_counted_together(directory)
     devices = [device for device in load(directory.etc / "object.ring.gz").devices if device is not None]
     first, second = ([{"ip": device.ip, "port": device.port, "drive": device.device}] for device in devices[:2])
     alone = reason("copies", "", "object ring: 16 partitions with 2 of 3 replicas available")
-    found = put_together(
+    found = merge_reports(
         directory, report("n1", alone, lost=first), others(n2=report("n2", alone, lost=second), n3=report("n3"))
     )
     assert [each["text"] for each in found["reasons"]] == ["object ring: 16 partitions with 1 of 3 replicas available"]
@@ -84,4 +84,4 @@ def test_copies_that_are_missing_on_two_machines_are_counted_together(directory)
 )
 def test_what_is_no_report_is_refused(change):
     with pytest.raises(BadFields):
-        checked(Fields({**report("n2"), **change}, "n2"))
+        validate_report(Fields({**report("n2"), **change}, "n2"))

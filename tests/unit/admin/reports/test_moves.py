@@ -2,8 +2,8 @@
 
 import pytest
 
-from objstore.admin.reports.moves import Pace, left_to_move
-from objstore.admin.rings import Rings
+from objstore.admin.reports.moves import MoveRateEstimator, left_to_move
+from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import objstore
@@ -26,22 +26,22 @@ def test_partitions_that_the_ring_has_elsewhere_are_to_move(directory):
     put_partitions(directory, "n1", "objects", range(16))
     (directory.nodes / "n1" / "d1" / "objects" / "auditor_status_ALL.json").touch()
     (row,) = load(directory.etc / "object.ring.gz").rows
-    port = Rings(directory).nodes["n1"].object_port
+    port = RingAdmin(directory).nodes["n1"].object_port
     own = next(device.id for device in load(directory.etc / "object.ring.gz").devices if device.port == port)
     elsewhere = 16 - list(row).count(own)
     assert 0 < elsewhere < 16
-    assert left_to_move(Rings(directory)) == {("n1", "d1"): elsewhere, ("n2", "d1"): 0}
+    assert left_to_move(RingAdmin(directory)) == {("n1", "d1"): elsewhere, ("n2", "d1"): 0}
 
 
 def test_of_a_drained_drive_all_are_to_move(directory):
     put_partitions(directory, "n1", "containers", range(16))
     assert objstore("drive", "drain", directory.root, "n1", "d1", "--yes")[0] == 0
-    assert left_to_move(Rings(directory))["n1", "d1"] == 16
+    assert left_to_move(RingAdmin(directory))["n1", "d1"] == 16
 
 
 def test_the_time_that_is_left_follows_from_what_has_moved():
     now = [100.0]
-    pace = Pace(lambda: now[0])
+    pace = MoveRateEstimator(lambda: now[0])
 
     def left_s(partitions, at):
         now[0] = at

@@ -4,18 +4,18 @@ from pathlib import Path
 
 from objstore.admin.reports.node_report import STEPS, report
 from objstore.cluster.health import rules
-from objstore.cluster.health.rules import DiskFact, Facts, Reason, Verdict
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, DriveSnapshot, HealthProblem
 from objstore.cluster.status.report import Status
 
 
 def test_nodes_have_their_drives_and_daemons_and_reasons_the_step_that_helps():
     rows = [("proxy-server", "-", "ready"), ("object-server", "n1", "ready"), ("object-server", "n2", "held")]
     processes = [{"role": role, "node": node, "state": state} for role, node, state in rows]
-    disks = (DiskFact("n1", "d1", size=100, avail=40, partitions=7), DiskFact("n2", "d2", "gone"))
-    reason = Reason(Verdict.DEGRADED, "node", "n2", "node n2 is held down")
+    disks = (DriveSnapshot("n1", "d1", size=100, avail=40, partitions=7), DriveSnapshot("n2", "d2", "gone"))
+    reason = HealthProblem(ClusterHealth.DEGRADED, "node", "n2", "node n2 is held down")
     daemons = [{"node": "n1", "daemon": "object-updater", "state": "waiting", "started": 5.0, "elapsed": 1.5}]
     lost = frozenset({(("127.0.0.1", 6200), "d2")})
-    status = Status({"processes": processes}, daemons, Facts(disks=disks, lost=lost), [reason])
+    status = Status({"processes": processes}, daemons, ClusterSnapshot(disks=disks, lost=lost), [reason])
     found = report("/a cluster", status, {("n2", "d2"): 3}, {("n1", "d1"): 2})
     assert found["reasons"][0]["step"] == "objstore node start '/a cluster' n2"
     assert [(node["name"], node["state"], node["drives"][0]["name"]) for node in found["nodes"]] == [

@@ -7,7 +7,7 @@ import pytest
 from objstore.admin.reports.request_history import cluster_day, day_report
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory
-from objstore.http.wsgi.environ import Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome
 from tests.support.agents import Agents
 
 
@@ -20,7 +20,7 @@ def agents(tmp_path):
 def serve(directory, count, elapsed_s, now_s):
     counts = RequestCounts("proxy")
     for _ in range(count):
-        counts.observe("GET", "s3", Outcome(200, 0, 4096, elapsed_s, 0.001, True))
+        counts.observe("GET", "s3", ExchangeOutcome(200, 0, 4096, elapsed_s, 0.001, True))
     RequestHistory(directory.request_history, counts, lambda: now_s).add(counts.totals())
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from objstore.admin.journal import who_runs_this
-from objstore.admin.users.operations import Users
+from objstore.admin.journal import current_author
+from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.user_file import NewUser, UserError
 from objstore.cluster.directory import ClusterDirectory
 from tests.support.cluster import objstore
@@ -13,7 +13,7 @@ from tests.support.cluster import objstore
 def users(tmp_path):
     code, _, error = objstore("init", tmp_path / "c", "--nodes", 1, "--replicas", 1, "--port", 0, "--part-power", 4)
     assert code == 0, error
-    return Users(ClusterDirectory(tmp_path / "c"), "cluster:admin")
+    return LocalUsers(ClusterDirectory(tmp_path / "c"), "cluster:admin")
 
 
 def noted(users):
@@ -43,7 +43,7 @@ def test_every_change_is_noted_with_its_author_and_no_secret(users):
 
 
 def test_a_name_forges_no_line(users):
-    Users(users.directory, 'eve" did="x\n').add(NewUser("a", "b c", "k"))
+    LocalUsers(users.directory, 'eve" did="x\n').add(NewUser("a", "b c", "k"))
     assert len(noted(users)) == 1
 
 
@@ -71,5 +71,5 @@ def test_groups_that_cannot_be_changed_are_said(users, words, code, text):
 
 
 def test_the_author_of_a_command_is_who_has_called_sudo():
-    assert who_runs_this({"SUDO_USER": "ann"}) == "ann"
-    assert who_runs_this({})
+    assert current_author({"SUDO_USER": "ann"}) == "ann"
+    assert current_author({})

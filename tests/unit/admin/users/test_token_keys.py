@@ -6,7 +6,7 @@ import errno
 import pytest
 
 from objstore.admin.users import token_keys
-from objstore.admin.users.operations import Users
+from objstore.admin.users.operations import LocalUsers
 from objstore.admin.users.user_file import UserError
 from objstore.cluster.agent.rpc import TokenKey
 from objstore.cluster.directory import ClusterDirectory
@@ -137,7 +137,7 @@ def test_who_edits_the_file_between_the_steps_loses_nothing(agents):
     rotation = Rotation(agents)
     directory = rotation.node.directory
     # Its line stands before that of the token keys.
-    rotation.before_second_step = lambda: Users(directory, "").add_access_key("admin:admin", None, "")
+    rotation.before_second_step = lambda: LocalUsers(directory, "").add_access_key("admin:admin", None, "")
     before = directory.proxy_conf.read_text().splitlines()
     assert rotation.run() == []
     after = directory.proxy_conf.read_text().splitlines()

@@ -6,7 +6,7 @@ import pytest
 
 from objstore.authz.policy.document import (
     UNREADABLE,
-    Asked,
+    PolicyRequest,
     read_policy,
     read_session_policy,
     stored_policy,
@@ -32,7 +32,7 @@ def policy(*statements, version="2012-10-17"):
 def verdict(text, names=BOB, action="s3:GetObject", resource="b/o", **facts):
     known = {name.replace("__", ":").replace("_", "-"): value for name, value in facts.items()}
     values = {name: (value,) if isinstance(value, str) else tuple(value) for name, value in known.items()}
-    return read_policy(text, "b").verdict(Asked(names, action, resource, lambda key: values.get(key, ())))
+    return read_policy(text, "b").verdict(PolicyRequest(names, action, resource, lambda key: values.get(key, ())))
 
 
 ACCOUNT, USER = "arn:aws:iam::alt:root", "arn:aws:iam::alt:user/bob"
@@ -189,7 +189,7 @@ WITHOUT_EFFECT = {
 def test_a_statement_that_can_never_apply_is_refused_but_stays_readable_where_it_was_stored(text, named):
     with pytest.raises(BadRequest, match=named):
         read_policy(text, "b")
-    assert stored_policy(text, "b").verdict(Asked(BOB, "s3:GetObject", "b/o", lambda key: ())) is None
+    assert stored_policy(text, "b").verdict(PolicyRequest(BOB, "s3:GetObject", "b/o", lambda key: ())) is None
 
 
 def test_a_denial_of_everything_outside_a_network_of_aws_applies_to_every_request():
@@ -215,7 +215,7 @@ def test_a_stored_policy_that_makes_no_sense_denies_everything():
     """Who knows whom it was to keep out."""
     found = stored_policy('{"Version": "2050-01-01"}', "b")
     assert found is UNREADABLE
-    assert found.verdict(Asked(ANN, "s3:GetObject", "b/o", lambda key: ())) is False
+    assert found.verdict(PolicyRequest(ANN, "s3:GetObject", "b/o", lambda key: ())) is False
 
 
 def of_session(**changes):
@@ -245,7 +245,7 @@ OF_SESSIONS = {
 
 @pytest.mark.parametrize(("said", "action", "resource", "expected"), OF_SESSIONS.values(), ids=OF_SESSIONS)
 def test_what_temporary_keys_may_do(said, action, resource, expected):
-    asked = Asked(ANN, action, resource, lambda key: ())
+    asked = PolicyRequest(ANN, action, resource, lambda key: ())
     assert read_session_policy(policy(said)).verdict(asked) is expected
 
 

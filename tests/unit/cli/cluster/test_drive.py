@@ -8,23 +8,23 @@ import shutil
 
 import pytest
 
-from objstore.admin.drive_changes import Wanted
+from objstore.admin.drive_changes import ResolvedChange
 from objstore.admin.planned import LocalChange
-from objstore.admin.rings import Rings
-from objstore.cli.cluster.ring_changes import carry_out
+from objstore.admin.rings import RingAdmin
+from objstore.cli.cluster.ring_changes import execute_change
 from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cli.terminal import CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.rebalance.changes import Continue
 from objstore.cluster.rebalance.coordinator import VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.rebalance.plan import ChangePlan, Usage
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.trust.channel import ChannelError
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import objstore
 
-ANYTHING = Wanted(Continue(), Usage())
+ANYTHING = ResolvedChange(Continue(), DriveUsage())
 
 
 @pytest.fixture(scope="module")
@@ -259,14 +259,14 @@ class Breaking:
     ],
 )
 def test_a_change_that_breaks_off_is_not_called_undone(root, error, said):
-    class Remote(Rings):
+    class Remote(RingAdmin):
         def planner(self):
             return Breaking(error)
 
     arguments = argparse.Namespace(yes=True, plan=False, json=False, rate=50.0)
     terminal = Terminal(io.StringIO(), io.StringIO(), {})
     with pytest.raises(CommandError) as raised:
-        carry_out(LocalChange(Remote(ClusterDirectory(root)), ANYTHING, ""), arguments, terminal)
+        execute_change(LocalChange(Remote(ClusterDirectory(root)), ANYTHING, ""), arguments, terminal)
     assert any(said in line for line in raised.value.lines)
 
 
@@ -293,17 +293,17 @@ class Overtaken(Breaking):
 def test_a_change_that_is_overtaken_is_planned_again_when_nobody_looks_at_the_plan(root, yes, times, applied, is_done):
     planner = Overtaken(times)
 
-    class Remote(Rings):
+    class Remote(RingAdmin):
         def planner(self):
             return planner
 
     arguments = argparse.Namespace(yes=yes, plan=False, json=False, rate=50.0)
     terminal = Terminal(Console(), io.StringIO(), {}, Console("y\n"))
     if is_done:
-        assert carry_out(LocalChange(Remote(ClusterDirectory(root)), ANYTHING, ""), arguments, terminal) == 0
+        assert execute_change(LocalChange(Remote(ClusterDirectory(root)), ANYTHING, ""), arguments, terminal) == 0
     else:
         with pytest.raises(CommandError, match="nothing was changed: the rings are at version"):
-            carry_out(LocalChange(Remote(ClusterDirectory(root)), ANYTHING, ""), arguments, terminal)
+            execute_change(LocalChange(Remote(ClusterDirectory(root)), ANYTHING, ""), arguments, terminal)
     assert planner.applied == applied
 
 
@@ -324,18 +324,18 @@ class Console(io.StringIO):
 )
 def test_on_a_terminal_it_asks(answer, is_done):
     terminal = Terminal(Console(), io.StringIO(), {}, Console(answer))
-    assert terminal.can_ask
+    assert terminal.is_interactive
     assert terminal.confirm("Do it?") is is_done
     assert terminal.stdout.getvalue() == "Do it? (y/N) "
 
 
 def test_without_a_terminal_nobody_is_asked():
-    assert not Terminal(io.StringIO(), io.StringIO(), {}, Console()).can_ask
-    assert not Terminal(Console(), io.StringIO(), {}, io.StringIO()).can_ask
+    assert not Terminal(io.StringIO(), io.StringIO(), {}, Console()).is_interactive
+    assert not Terminal(Console(), io.StringIO(), {}, io.StringIO()).is_interactive
 
 
 def test_bytes_are_measured_on_the_drives(root):
-    rings = Rings(ClusterDirectory(root))
+    rings = RingAdmin(ClusterDirectory(root))
     for node in ("n1", "n2", "n3", "n4"):
         for partition in range(12):
             directory = root / "nodes" / node / "d1" / "objects" / str(partition) / "abc" / "hash"

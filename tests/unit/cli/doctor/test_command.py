@@ -8,11 +8,19 @@ from pathlib import Path
 
 import pytest
 
-from objstore.cli.doctor.admission import admitted, of_admission
-from objstore.cli.doctor.checks import FILES_MIN, of_clock, of_limits, of_modes, of_ports, of_rings, of_rsync
-from objstore.cli.doctor.clock import of_other_clocks
-from objstore.cli.doctor.drives import of_disk, of_disks
-from objstore.cli.recon.hosts import Answer
+from objstore.cli.doctor.admission import admitted, check_admission
+from objstore.cli.doctor.checks import (
+    FILES_MIN,
+    check_clock,
+    check_file_modes,
+    check_limits,
+    check_ports,
+    check_rings,
+    check_rsync,
+)
+from objstore.cli.doctor.clock import check_clock_skew
+from objstore.cli.doctor.drives import check_drive, check_drives
+from objstore.cli.recon.hosts import ReconResponse
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
@@ -79,7 +87,7 @@ def test_it_says_whom_storage_servers_admit(directory):
     _, output, _ = objstore("doctor", directory.root)
     assert output.startswith("storage servers admit: ") and "127.0.0.1" in output
     assert "rsync admits" not in output
-    served = rsyncd.text(rsyncd.Listening("10.0.0.1", 6203), [], "lock", None, ["10.0.0.2", "10.1.0.0/16"])
+    served = rsyncd.text(rsyncd.RsyncAddress("10.0.0.1", 6203), [], "lock", None, ["10.0.0.2", "10.1.0.0/16"])
     (directory.etc / "rsyncd.conf").write_text(served)
     _, output, _ = objstore("doctor", directory.root)
     assert "rsync admits: 10.0.0.1 10.0.0.2 10.1.0.0/16" in output.splitlines()
@@ -89,7 +97,7 @@ def test_storage_servers_that_admit_everybody_are_a_finding(directory):
     for kind in ("object", "container"):
         conf = directory.server_conf("n1", kind)
         conf.write_text(conf.read_text().replace("admit = rings", "admit = all").replace("127.0.0.1", "0.0.0.0", 1))
-    (finding,) = of_admission(read_servers(directory))
+    (finding,) = check_admission(read_servers(directory))
     assert finding.what == "admission" and "object-server 0.0.0.0:" in finding.text
     assert "admit = rings" in finding.fix
     assert "all" in admitted(read_servers(directory))
@@ -110,16 +118,16 @@ def test_it_says_what_time_it_is_and_what_that_is_to_s3_clients(directory):
 )
 def test_clocks_of_other_nodes_are_compared(directory, there_s, text):
     def ask(hosts, questions, timeout_s):
-        answer = Answer(there_s, "" if there_s else "no answer", {}, NOW_S, NOW_S)
+        answer = ReconResponse(there_s, "" if there_s else "no answer", {}, NOW_S, NOW_S)
         return {host: {question: answer for question in questions} for host in hosts}
 
     servers = read_servers(directory)
     # Those of the second node are on another machine.
     here = [server for server in servers if server.node != "n2"]
-    found = list(of_other_clocks(here, ask))
+    found = list(check_clock_skew(here, ask))
     assert [each.what for each in found] == (["clock"] if text else [])
     assert all(text in each.text for each in found)
-    assert not list(of_other_clocks(servers, ask)), "nobody else is there"
+    assert not list(check_clock_skew(servers, ask)), "nobody else is there"
 
 
 @pytest.mark.parametrize("words", [[], ["a", "--conf", "b"]], ids=["neither", "both"])
@@ -135,29 +143,29 @@ def test_secrets_are_kept_from_others(tmp_path, mode, is_found):
     file = tmp_path / "swift.conf"
     file.touch()
     file.chmod(mode)
-    assert bool(list(of_modes([file, tmp_path / "missing"]))) is is_found
+    assert bool(list(check_file_modes([file, tmp_path / "missing"]))) is is_found
 
 
 def test_a_clock_of_another_year_is_found():
-    (finding,) = of_clock(lambda: 86_400.0, lambda: 0.0, lambda _: None)
+    (finding,) = check_clock(lambda: 86_400.0, lambda: 0.0, lambda _: None)
     assert "1970-01-02" in finding.text
 
 
 def test_a_clock_that_steps_is_found():
     walls = iter([NOW_S, NOW_S + 3600])
-    assert [each.what for each in of_clock(lambda: next(walls), lambda: 0.0, lambda _: None)] == ["clock"]
+    assert [each.what for each in check_clock(lambda: next(walls), lambda: 0.0, lambda _: None)] == ["clock"]
 
 
 @pytest.mark.parametrize(
     ("hard", "count"), [(1024, 1), (FILES_MIN, 0), (resource.RLIM_INFINITY, 0)], ids=["few", "enough", "no limit"]
 )
 def test_few_open_files_are_found(hard, count):
-    assert len(list(of_limits(lambda _: (hard, hard)))) == count
+    assert len(list(check_limits(lambda _: (hard, hard)))) == count
 
 
 def test_a_missing_rsync_is_said_once(directory):
-    assert len(list(of_rsync(read_servers(directory), lambda _: None))) == 1
-    assert not list(of_rsync(read_servers(directory), lambda _: "/usr/bin/rsync"))
+    assert len(list(check_rsync(read_servers(directory), lambda _: None))) == 1
+    assert not list(check_rsync(read_servers(directory), lambda _: "/usr/bin/rsync"))
 
 
 def test_rings_that_differ_between_two_servers_are_found(directory):
@@ -169,7 +177,7 @@ def test_rings_that_differ_between_two_servers_are_found(directory):
     conf = directory.server_conf("n2", "object")
     conf.write_text(conf.read_text().replace("swift_dir = ", f"swift_dir = {other}\n# "))
     servers = read_servers(directory)
-    assert [each.text.count("object.ring.gz") for each in of_rings(servers)] == [2]
+    assert [each.text.count("object.ring.gz") for each in check_rings(servers)] == [2]
 
 
 def test_ports_are_taken_or_silent(directory):
@@ -179,18 +187,18 @@ def test_ports_are_taken_or_silent(directory):
         conf = directory.server_conf(server.node, "object")
         conf.write_text(conf.read_text().replace(f"bind_port = {server.address[1]}", f"bind_port = {port}"))
         moved = [each for each in read_servers(directory) if each.address[1] == port]
-        assert [each.what for each in of_ports(moved, False)] == ["ports"]
-        assert not list(of_ports(moved, True))
-        assert not list(of_ports(moved, None))
-    assert [each.what for each in of_ports(moved, True)] == ["ports"]
+        assert [each.what for each in check_ports(moved, False)] == ["ports"]
+        assert not list(check_ports(moved, True))
+        assert not list(check_ports(moved, None))
+    assert [each.what for each in check_ports(moved, True)] == ["ports"]
 
 
 def of_a_disk(path, **more):
-    return [each.what for each in of_disk(path, False, **more) if each.what not in OF_THE_TEST_MACHINE]
+    return [each.what for each in check_drive(path, False, **more) if each.what not in OF_THE_TEST_MACHINE]
 
 
 def test_a_disk_that_is_not_mounted_is_found(tmp_path):
-    assert [each.what for each in of_disk(tmp_path, True)] == ["disks"]
+    assert [each.what for each in check_drive(tmp_path, True)] == ["disks"]
 
 
 class NoAttributes(Fs):
@@ -232,4 +240,4 @@ def test_a_directory_of_devices_that_is_gone_is_found(directory):
     for path in sorted(Path(directory.nodes / "n1").rglob("*"), reverse=True):
         path.rmdir() if path.is_dir() else path.unlink()
     (directory.nodes / "n1").rmdir()
-    assert "disks" in [each.what for each in of_disks(servers)]
+    assert "disks" in [each.what for each in check_drives(servers)]

@@ -8,7 +8,14 @@ import pytest
 
 from objstore.cli.processes.control import main
 from objstore.cli.processes.reload import main as reload_main
-from objstore.cli.processes.targets import UnknownServer, Wanted, configurations, daemon_names, main_servers, wanted
+from objstore.cli.processes.targets import (
+    ControlTarget,
+    UnknownServer,
+    configurations,
+    daemon_names,
+    main_servers,
+    parse_targets,
+)
 from objstore.cli.services import SERVICES
 
 
@@ -25,13 +32,13 @@ from objstore.cli.services import SERVICES
     ],
 )
 def test_what_words_mean(words, expected, is_by_name):
-    assert wanted(words) == ([Wanted(*each) for each in expected], is_by_name)
+    assert parse_targets(words) == ([ControlTarget(*each) for each in expected], is_by_name)
 
 
 @pytest.mark.parametrize("word", ["nonsense", "nonsense-*", "", "object-servers", ".1"])
 def test_words_that_mean_nothing(word):
     with pytest.raises(UnknownServer):
-        wanted([word])
+        parse_targets([word])
 
 
 @pytest.mark.parametrize(

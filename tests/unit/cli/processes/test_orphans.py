@@ -12,13 +12,13 @@ import setproctitle
 from objstore.cli.processes import oldies
 from objstore.cli.processes import orphans as command
 from objstore.cli.processes.orphans import orphans
-from objstore.runtime.process.table import OurProcess
+from objstore.runtime.process.table import ProcessInfo
 
 DAY_S = 86_400.0
 
 
 def process(pid, parent=1, age_s=DAY_S * 2, title="objstore object-server - /etc/x.conf", unit=""):
-    return OurProcess(pid, parent, age_s, (title,), unit)
+    return ProcessInfo(pid, parent, age_s, (title,), unit)
 
 
 @pytest.mark.parametrize(

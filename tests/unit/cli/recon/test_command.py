@@ -8,10 +8,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from objstore.cli.recon.checks import CHECKS, Wish, auditor, clocks, diskusage
+from objstore.cli.recon.checks import CHECKS, ReconOptions, auditor, clocks, diskusage
 from objstore.cli.recon.command import main
-from objstore.cli.recon.hosts import Answer, Host, shown_text
-from objstore.cli.recon.numbers import added_up, bytes_shown, number_at, summary
+from objstore.cli.recon.hosts import ReconHost, ReconResponse, sanitize_text
+from objstore.cli.recon.numbers import format_bytes, number_at, sum_auditor_stat, summary
 from objstore.daemon import recon
 from objstore.http.wsgi.response import Response
 from objstore.middleware.monitoring.recon import filter_factory
@@ -29,7 +29,7 @@ default = yes
 [storage-policy:1]
 name = silver
 """
-HOST = Host("127.0.0.1", 6200)
+HOST = ReconHost("127.0.0.1", 6200)
 
 
 class Nodes:
@@ -208,7 +208,7 @@ def test_what_cannot_be_asked_is_one_line(nodes, words, code, said):
 
 
 def disks_of(*rows):
-    return {HOST: Answer([{"device": f"d{index}", "mounted": True, **row} for index, row in enumerate(rows)])}
+    return {HOST: ReconResponse([{"device": f"d{index}", "mounted": True, **row} for index, row in enumerate(rows)])}
 
 
 def test_disks_are_shown_by_how_full_they_are():
@@ -217,7 +217,7 @@ def test_disks_are_shown_by_how_full_they_are():
         {"size": 100, "used": 10, "avail": 90},
         {"size": "", "used": "", "avail": "", "mounted": False},
     )
-    result = diskusage(given, Wish("object", 1, top=1, lowest=1))
+    result = diskusage(given, ReconOptions("object", 1, top=1, lowest=1))
     assert "Disk usage: lowest: 10.00%, highest: 90.00%, avg: 50.00%" in result.lines
     assert result.lines[-4:] == [
         "TOP 1",
@@ -229,22 +229,22 @@ def test_disks_are_shown_by_how_full_they_are():
 
 @pytest.mark.parametrize("row", [{"size": 0, "used": 0, "avail": 0}, {"size": 9, "used": -1, "avail": 1}, {"size": []}])
 def test_a_disk_without_sense_counts_as_none(row):
-    assert diskusage(disks_of(row), Wish("object", 1)).lines == ["No hosts returned valid data."]
+    assert diskusage(disks_of(row), ReconOptions("object", 1)).lines == ["No hosts returned valid data."]
 
 
 @pytest.mark.parametrize(
     ("there_s", "is_wrong"), [(100.5, False), (99.5, False), (98.0, True), (110.0, True), ("noon", True), (None, True)]
 )
 def test_a_clock_that_is_off_is_named(there_s, is_wrong):
-    given = {HOST: Answer(there_s, begun_s=100.0, ended_s=101.0)}
-    assert clocks(given, Wish("object", 1)).is_wrong is is_wrong
+    given = {HOST: ReconResponse(there_s, begun_s=100.0, ended_s=101.0)}
+    assert clocks(given, ReconOptions("object", 1)).is_wrong is is_wrong
 
 
 def test_stats_of_an_auditor_may_be_one_for_each_disk():
     one = {"object_auditor_stats_ALL": {"passes": 3}}
     each = {"object_auditor_stats_ALL": {"sdb1": {"passes": 3}, "sdc1": {"passes": 4}}}
-    given = {HOST: Answer(one), Host("127.0.0.2", 6200): Answer(each)}
-    assert "[ALL_passes] low: 3, high: 7, avg: 5.0" in " ".join(auditor(given, Wish("object", 2)).lines)
+    given = {HOST: ReconResponse(one), ReconHost("127.0.0.2", 6200): ReconResponse(each)}
+    assert "[ALL_passes] low: 3, high: 7, avg: 5.0" in " ".join(auditor(given, ReconOptions("object", 2)).lines)
 
 
 def test_a_summary_without_numbers_says_so():
@@ -257,14 +257,14 @@ def test_a_summary_without_numbers_says_so():
 @pytest.mark.parametrize("value", [None, 7, "x", {"a": True}, {"a": float("nan")}, {"a": 1e300}, {"a": {}}])
 def test_what_is_no_number_is_none(value):
     assert number_at(value, "a") is None
-    assert added_up(value, "a") is None
+    assert sum_auditor_stat(value, "a") is None
 
 
 @pytest.mark.parametrize(("count", "said"), [(0, "0 B"), (1536, "1.5 KiB"), (5 << 40, "5.0 TiB"), (3 << 50, "3.0 PiB")])
 def test_bytes_are_said_for_a_human(count, said):
-    assert bytes_shown(count, True) == said
-    assert bytes_shown(count, False) == str(count)
+    assert format_bytes(count, True) == said
+    assert format_bytes(count, False) == str(count)
 
 
 def test_what_a_host_says_cannot_move_the_cursor():
-    assert shown_text("a\x1b[2J\nb" + "c" * 500) == "a?[2J?b" + "c" * 193
+    assert sanitize_text("a\x1b[2J\nb" + "c" * 500) == "a?[2J?b" + "c" * 193

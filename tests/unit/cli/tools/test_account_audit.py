@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from objstore.cli.terminal import CommandError
-from objstore.cli.tools.account_audit import main, parsed
-from objstore.cli.tools.replica_probe import Survey, tool_client, where
+from objstore.cli.tools.account_audit import main, parse_path
+from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
@@ -116,7 +116,7 @@ def test_a_server_that_is_away_is_said_and_nothing_more_of_it(nodes, proxy):
 
 @pytest.mark.parametrize("page_rows", [1, 2, 3, 4])
 def test_listings_are_read_to_their_end_whatever_a_page_holds(nodes, proxy, page_rows):
-    survey = Survey(load_cluster(nodes.directory), tool_client("test", 60), page_rows)
+    survey = ReplicaProbe(load_cluster(nodes.directory), tool_client("test", 60), page_rows)
     rows = list(survey.rows(("AUTH_a", "c d")))
     assert [name for name, _, _ in rows] == ["one", "two/three", "\u00fc 4"]
     assert all(len(mine) == len(answering) == 3 for _, mine, answering in rows)
@@ -137,13 +137,13 @@ def test_what_is_not_there_is_missing_everywhere(nodes, proxy):
     ],
 )
 def test_names_are_as_in_urls(text, names):
-    assert parsed(text) == names
+    assert parse_path(text) == names
 
 
 @pytest.mark.parametrize("text", ["", "/", "AUTH_a//o", "/v1/"])
 def test_names_that_are_none(text):
     with pytest.raises(CommandError):
-        parsed(text)
+        parse_path(text)
 
 
 def test_rings_and_usage(nodes, proxy, tmp_path):

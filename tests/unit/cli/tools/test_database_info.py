@@ -56,7 +56,7 @@ def container(tmp_path):
         ("X-Container-Sysmeta-A", "1"),
         ("X-Container-Read", ".r:*"),
     ]
-    broker.post(None, meta.stamped(items, NOW), lambda metadata: None)
+    broker.post(None, meta.with_timestamp(items, NOW), lambda metadata: None)
     broker.add(row("o1", size=10))
     broker.database.flush()
     broker.add(row("o2", size=10))

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from objstore.cli.tools.drive_audit import disks_below, judge, main, unmount
+from objstore.cli.tools.drive_audit import drives_below, evaluate_drives, main, unmount
 from objstore.daemon import recon
 
 MOUNTS = [
@@ -19,7 +19,7 @@ MOUNTS = [
 
 
 def disks():
-    return disks_below("/srv/node", MOUNTS)
+    return drives_below("/srv/node", MOUNTS)
 
 
 def is_part_of(part, disk):
@@ -28,7 +28,7 @@ def is_part_of(part, disk):
 
 def judged(counts, limit=1, fails=""):
     found, done = disks(), []
-    problems = judge(found, counts, limit, lambda path: done.append(path) or fails, is_part_of)
+    problems = evaluate_drives(found, counts, limit, lambda path: done.append(path) or fails, is_part_of)
     return found, done, problems
 
 

@@ -9,7 +9,7 @@ from objstore.cluster.state import members as files
 from objstore.cluster.state.members import read
 from objstore.cluster.state.ring_pack import packed
 from objstore.cluster.trust import join_token as tokens
-from objstore.cluster.trust.channel import ChannelError, Peer, WrongCertificate, exchange
+from objstore.cluster.trust.channel import AgentPeer, ChannelError, WrongCertificate, exchange
 from objstore.cluster.trust.signature import signed
 from objstore.http.transport.tls import server_context
 from objstore.runtime import green
@@ -188,7 +188,7 @@ def test_a_token_is_not_spent_when_the_secrets_cannot_be_read(agents, first):
 def test_rings_of_an_earlier_term_are_refused(agents, first):
     second = agents.join("z2")
     rings = agents.blocking(second.calls.rings, first.peer)
-    files.write(second.etc, read(second.etc).held_by(first.id), Fs())
+    files.write(second.etc, read(second.etc).with_coordinator(first.id), Fs())
     second.stop()
     second.start()
     body = packed(rings, 1)
@@ -220,14 +220,14 @@ def test_rings_that_are_cut_or_flipped_are_refused_and_the_old_stay(agents, firs
 
 def test_somebody_else_at_the_address_gets_nothing(served):
     agents, first = served
-    peer = Peer(first.peer.ip, first.peer.port, "00" * 32)
+    peer = AgentPeer(first.peer.ip, first.peer.port, "00" * 32)
     with pytest.raises(WrongCertificate, match="presented an unexpected certificate.*nothing was sent"):
         agents.blocking(lambda: exchange(peer, "POST", "/v1/join", {}, b"secret", timeout_s=20))
 
 
 def test_a_server_without_tls_is_no_agent(agents):
     with running_server(lambda environ, start: [b""]) as plain:
-        peer = Peer(plain.host, plain.port, "00" * 32)
+        peer = AgentPeer(plain.host, plain.port, "00" * 32)
         with pytest.raises(ChannelError, match="is not a cluster agent"):
             agents.blocking(lambda: exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=20))
 
@@ -268,7 +268,7 @@ def test_a_peer_that_never_answers_is_given_up(agents, first):
 
     tls = server_context(str(first.etc / "agent.crt"), str(first.etc / "agent.key"))
     with running_server(silent, tls=tls) as running:
-        peer = Peer(running.host, running.port, first.peer.fingerprint)
+        peer = AgentPeer(running.host, running.port, first.peer.fingerprint)
         with pytest.raises(ChannelError, match="no response within 0.5 s"):
             agents.blocking(lambda: exchange(peer, "GET", "/healthcheck", {}, b"", timeout_s=0.5))
         over.set()
@@ -283,6 +283,6 @@ def test_a_peer_that_answers_a_byte_at_a_time_is_given_up_all_the_same(agents, f
 
     tls = server_context(str(first.etc / "agent.crt"), str(first.etc / "agent.key"))
     with running_server(drip, tls=tls) as running:
-        peer = Peer(running.host, running.port, first.peer.fingerprint)
+        peer = AgentPeer(running.host, running.port, first.peer.fingerprint)
         with pytest.raises(ChannelError, match="no response within 0.5 s"):
             agents.blocking(lambda: exchange(peer, "GET", "/v1/rings", {}, b"", timeout_s=0.5, answer_max=1 << 20))

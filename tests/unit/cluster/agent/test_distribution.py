@@ -7,13 +7,13 @@ import pytest
 
 from objstore.cluster.agent import distribution
 from objstore.cluster.agent.distribution import Distribution
-from objstore.cluster.agent.rpc import Calls
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.agent.rpc import AgentRpc
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import read
-from objstore.cluster.state.membership import Membership, NotHolder
+from objstore.cluster.state.membership import Membership, NotCoordinator
 from objstore.cluster.state.node_state import NodeState
 from objstore.cluster.state.ring_install import InstalledRings, RingState
-from objstore.cluster.trust.channel import Answer, ChannelError
+from objstore.cluster.trust.channel import AgentResponse, ChannelError
 from objstore.ring.builder.file import save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save
@@ -45,7 +45,7 @@ class Nodes:
         elif target.startswith("/v1/rings"):
             state = NodeState(state.members, HOLDER, self.installed.state())
         self.state[peer.ip] = state
-        return Answer(200, json.dumps(state.to_json()).encode(), "127.0.0.1")
+        return AgentResponse(200, json.dumps(state.to_json()).encode(), "127.0.0.1")
 
 
 @pytest.fixture
@@ -59,9 +59,11 @@ def nodes(tmp_path):
 def made(nodes, count, at_once=None):
     clock = SimClock()
     membership = Membership(nodes.etc, HOLDER, Fs(), make_members(count))
-    calls = Calls(lambda: bytes(32), HOLDER, nodes.exchange)
+    calls = AgentRpc(lambda: bytes(32), HOLDER, nodes.exchange)
     run = at_once or (lambda asked, _: [call() for call in asked.values()])
-    found = Distribution(membership, Holder(nodes.etc), InstalledRings(nodes.etc, Fs()), calls, run, clock.monotonic)
+    found = Distribution(
+        membership, RingCoordinator(nodes.etc), InstalledRings(nodes.etc, Fs()), calls, run, clock.monotonic
+    )
     return found, clock
 
 
@@ -86,7 +88,7 @@ def test_a_node_that_is_down_costs_its_own_answer_only(nodes):
 
 def test_a_node_that_answers_nonsense_is_a_problem_of_that_node(nodes):
     found, _ = made(nodes, 2)
-    nodes.exchange = lambda *_, **__: Answer(200, b"[" * 10_000, "")
+    nodes.exchange = lambda *_, **__: AgentResponse(200, b"[" * 10_000, "")
     found, _ = made(nodes, 3)
     facts = found.round()
     assert all("expected JSON" in node.problem for node in facts.nodes[1:])
@@ -122,7 +124,7 @@ def test_rings_that_no_builder_here_has_made_are_not_sent(nodes):
 def test_who_is_not_the_holder_asks_nobody(nodes):
     found, _ = made(nodes, 2)
     found._membership.adopt(make_members(2, term=2, version=2, holder=2))
-    with pytest.raises(NotHolder):
+    with pytest.raises(NotCoordinator):
         found.round()
     assert nodes.asked == []
     assert read(nodes.etc).holding.name == "n2"

@@ -12,18 +12,18 @@ from objstore.cluster.agent.admission import address_of
 from objstore.cluster.agent.join import JoinError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
-from objstore.cluster.local.peer_allowlist import rsync_gate
+from objstore.cluster.local.peer_allowlist import rsync_allowlist
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.rebalance.changes import AddDrives, DrainNode, NewDrive, RemoveNode
-from objstore.cluster.rebalance.coordinator import Holder, VersionConflict
-from objstore.cluster.rebalance.messages import HolderRefused
+from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
+from objstore.cluster.rebalance.messages import CoordinatorRefused
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.state.members import MembersError, read
 from objstore.cluster.state.node_state import differing
 from objstore.cluster.trust.channel import ChannelError, WrongCertificate
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
-from objstore.ring.identity.drive_label import Label, read_labels, write_label
+from objstore.ring.identity.drive_label import DriveLabel, read_labels, write_label
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import is_free
 from objstore.wire.identity import cluster_id
@@ -109,7 +109,7 @@ def test_the_first_node_may_have_an_address_of_ipv6_and_others_one_of_ipv4(agent
     servers = read_servers(first.directory)
     assert {server.address[0] for server in servers} == {"::1"}
     assert rsyncd.listening(servers, is_of_several=True).ip == "::1"
-    assert "::1" in rsync_gate(second.etc, servers).addresses()
+    assert "::1" in rsync_allowlist(second.etc, servers).addresses()
     assert str(second.client().holder) == f"[::1]:{agents.port}"
 
 
@@ -225,7 +225,7 @@ def label_as(agents, node, name):
     """Labels the second node's drive as the drive `name` of another node."""
     device = replace(load(node.etc / "object.ring.gz").devices[0], device=name)
     (drive,) = agents.plan(2, "z2").drives.paths
-    write_label(Fs(), drive, "object", Label.of(cluster_id(load_cluster(node.etc).secrets), device))
+    write_label(Fs(), drive, "object", DriveLabel.of(cluster_id(load_cluster(node.etc).secrets), device))
     return drive
 
 
@@ -253,7 +253,7 @@ def test_an_address_that_is_taken_costs_no_token(agents):
 
 def test_two_machines_cannot_have_one_name(agents):
     agents.first()
-    with pytest.raises(HolderRefused, match="a node named n1 already exists"):
+    with pytest.raises(CoordinatorRefused, match="a node named n1 already exists"):
         agents.join("z2", name="n1")
 
 
@@ -321,7 +321,7 @@ def test_every_node_hears_how_the_others_are(agents):
     third.stop()
     first.round()
     first.round()
-    facts = agents.blocking(second.client().local_facts, 20.0)
+    facts = agents.blocking(second.client().local_view, 20.0)
     assert [node.name for node in facts.nodes] == ["n1", "n2", "n3"]
     assert "Connection refused" in facts.nodes[2].problem
 
@@ -335,7 +335,7 @@ def test_the_builders_are_handed_over_and_the_old_holder_refuses_changes(agents)
     assert text == "this node is now the ring coordinator; it received the builders from n1"
     assert read(second.etc).holding.name == read(first.etc).holding.name == "n2"
     assert (second.etc / "object.builder").read_bytes() == (first.etc / "object.builder").read_bytes()
-    with pytest.raises(HolderRefused, match="the ring coordinator is n2"):
+    with pytest.raises(CoordinatorRefused, match="the ring coordinator is n2"):
         agents.blocking(lambda: first.calls.new_token(first.peer))
     agents.nodes.reverse()
     third = agents.join("z3", host=second.ip)
@@ -345,10 +345,10 @@ def test_the_builders_are_handed_over_and_the_old_holder_refuses_changes(agents)
 
 def test_a_holder_that_does_not_answer_is_not_replaced_unless_it_is_said_to_be_lost(agents):
     first, second = agents.first(), agents.join("z2")
-    with pytest.raises(HolderRefused, match="n1 is responding, so it is not lost; run the command without --lost"):
+    with pytest.raises(CoordinatorRefused, match="n1 is responding, so it is not lost; run the command without --lost"):
         agents.blocking(lambda: second.client().take_over(is_lost=True))
     first.stop()
-    with pytest.raises(HolderRefused, match="n1 did not hand over .*refused.*; start it .* holder DIR --lost"):
+    with pytest.raises(CoordinatorRefused, match="n1 did not hand over .*refused.*; start it .* holder DIR --lost"):
         agents.blocking(lambda: second.client().take_over(is_lost=False))
     assert read(second.etc).holding.name == "n1"
 
@@ -400,7 +400,7 @@ def test_a_removal_that_broke_off_between_rings_and_members_is_finished_by_askin
     client = first.client()
     change = RemoveNode(address_of(client.members.named("n4")), is_lost=True)
     # As the agent does it, but for its second half.
-    agents.blocking(lambda: Holder(first.etc).apply(change, client.version()))
+    agents.blocking(lambda: RingCoordinator(first.etc).apply(change, client.version()))
     assert last.ip not in {device.ip for device in load(first.etc / "object.ring.gz").devices if device is not None}
     plan = agents.blocking(client.plan, change)
     assert (

@@ -6,14 +6,14 @@ import os
 
 import pytest
 
-from objstore.cluster.agent.rpc import Calls
-from objstore.cluster.agent.succession import HolderSilent, Succession
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.agent.rpc import AgentRpc
+from objstore.cluster.agent.succession import CoordinatorUnresponsive, Succession
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state.members import MembersError
-from objstore.cluster.state.membership import Membership, MembersRefused, NotHolder
+from objstore.cluster.state.membership import Membership, MembersRefused, NotCoordinator
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.strict_json import BadFields
-from objstore.cluster.trust.channel import Answer, ChannelError
+from objstore.cluster.trust.channel import AgentResponse, ChannelError
 from objstore.core.errors import DomainError
 from objstore.ring.builder.file import BuilderFileError
 from objstore.runtime.disk.fs import Fs
@@ -26,11 +26,11 @@ def taking_over(tmp_path, answer):
     def exchange(*_, **__):
         if isinstance(answer, Exception):
             raise answer
-        return Answer(200, answer, "127.0.0.1")
+        return AgentResponse(200, answer, "127.0.0.1")
 
     membership = Membership(tmp_path, ME, Fs(), make_members(3))
-    calls = Calls(lambda: bytes(32), ME, exchange)
-    holder, installed = Holder(tmp_path), InstalledRings(tmp_path, Fs())
+    calls = AgentRpc(lambda: bytes(32), ME, exchange)
+    holder, installed = RingCoordinator(tmp_path), InstalledRings(tmp_path, Fs())
     return Succession(tmp_path, membership, holder, installed, calls, Fs()), membership
 
 
@@ -58,21 +58,21 @@ SAME_TERM = make_members(3, term=1, version=1, holder=2)
         pytest.param(handed({"object.builder": b"cos\nsystem\n"}), BuilderFileError, "bad builder file", id="a pickle"),
         pytest.param(
             handed(members=make_members(3, term=2, version=2, holder=3)),
-            NotHolder,
+            NotCoordinator,
             "handed the coordinator role over to n3",
             id="other",
         ),
         pytest.param(
             handed(members=make_members(3, term=1, version=1, holder=2)), MembersRefused, "two nodes", id="same term"
         ),
-        pytest.param(ChannelError("n1: refused"), HolderSilent, "did not hand over .* --lost", id="silent"),
+        pytest.param(ChannelError("n1: refused"), CoordinatorUnresponsive, "did not hand over .* --lost", id="silent"),
     ],
 )
 def test_a_hand_over_that_is_none_is_refused_and_nothing_is_taken(tmp_path, answer, error, reason):
     succession, membership = taking_over(tmp_path, answer)
     with pytest.raises(error, match=reason):
         succession.take_over(is_lost=False)
-    assert not membership.is_holder
+    assert not membership.is_coordinator
     assert [name for name in os.listdir(tmp_path) if not name.endswith("lock")] == []
 
 

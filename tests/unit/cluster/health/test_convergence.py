@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from objstore.cluster.health.convergence import Settlement, clean_jobs
+from objstore.cluster.health.convergence import Convergence, clean_jobs
 from objstore.runtime.disk.fs import Fs
 from tests.support.agents import Agents
 from tests.support.clock import SimClock
@@ -74,7 +74,7 @@ def settled(directory, started_s, node="n1", **changes):
     entries["account-replicator"] |= changes
     directory.cache("n1").mkdir(parents=True, exist_ok=True)
     (directory.cache("n1") / "daemons.recon").write_text(json.dumps(entries))
-    return Settlement(directory, node, Fs(), SimClock(installed_s + 1000)).version()
+    return Convergence(directory, node, Fs(), SimClock(installed_s + 1000)).version()
 
 
 def test_a_node_is_settled_once_all_its_servers_have_had_the_rings_before_the_pass(directory):
@@ -85,7 +85,7 @@ def test_a_node_is_settled_once_all_its_servers_have_had_the_rings_before_the_pa
     assert settled(directory, 16, failures=1) == 0
     assert settled(directory, 16, node="n9") == 0
     (directory.cache("n1") / "daemons.recon").unlink()
-    assert Settlement(directory, "n1", Fs(), SimClock()).version() == 0
+    assert Convergence(directory, "n1", Fs(), SimClock()).version() == 0
 
 
 def test_a_replicator_that_found_nothing_where_something_is_has_not_found_itself(directory):

@@ -12,103 +12,113 @@ from objstore.cluster.health.rules import (
     PENDING_COUNT_MAX,
     RECLAIM_AGE_S,
     REPLICATION_AGE_MAX_S,
-    CopiesFact,
-    DaemonFact,
-    DiskFact,
-    Facts,
-    ProcessFact,
-    ReplicationFact,
-    Verdict,
+    ClusterHealth,
+    ClusterSnapshot,
+    DaemonSnapshot,
+    DriveSnapshot,
+    MissingReplicas,
+    ProcessSnapshot,
+    ReplicationSnapshot,
     copies_missing,
     duration,
     is_at_risk,
+    overall_health,
     reasons,
-    verdict,
 )
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from tests.support.rings import make_device, make_ring
 
 NOW_S = 1_800_000_000.0
-OK, DEGRADED, AT_RISK = Verdict.OK, Verdict.DEGRADED, Verdict.DATA_AT_RISK
+OK, DEGRADED, AT_RISK = ClusterHealth.OK, ClusterHealth.DEGRADED, ClusterHealth.DATA_AT_RISK
 
 
 def process(node="n1", state="ready", role="object-server"):
-    return ProcessFact(role, node, state)
+    return ProcessSnapshot(role, node, state)
 
 
 def disk(**more):
-    return DiskFact("n1", "d1", **{"size": 1000, "avail": 500, **more})
+    return DriveSnapshot("n1", "d1", **{"size": 1000, "avail": 500, **more})
 
 
 def daemon(**more):
     given = {"state": "waiting", "started_s": NOW_S - 20, "elapsed_s": 1.0, "interval_s": 30.0, "is_complete": True}
-    return DaemonFact("n1", "object-updater", **{**given, "failures": 0, **more})
+    return DaemonSnapshot("n1", "object-updater", **{**given, "failures": 0, **more})
 
 
 def replicated(age_s):
-    return ReplicationFact("n1", "object", NOW_S - age_s)
+    return ReplicationSnapshot("n1", "object", NOW_S - age_s)
 
 
 def copies(**short):
-    return CopiesFact("object", 3, {int(left.removeprefix("left")): count for left, count in short.items()})
+    return MissingReplicas("object", 3, {int(left.removeprefix("left")): count for left, count in short.items()})
 
 
 @pytest.mark.parametrize(
     ("facts", "expected", "whats"),
     [
-        (Facts(), OK, []),
-        (Facts(processes=(process(),), disks=(disk(),), daemons=(daemon(),), replication=(replicated(60),)), OK, []),
-        (Facts(processes=(process(state="starting"),)), DEGRADED, ["process"]),
-        (Facts(processes=(process(), process(state="starting"))), DEGRADED, ["process"]),
-        (Facts(processes=(process("-", "starting", "proxy-server"),)), DEGRADED, ["process"]),
-        (Facts(processes=(process(), process(state="draining"))), OK, []),
-        (Facts(processes=(process(state="held"), process(state="held", role="daemons"))), DEGRADED, ["node"]),
-        (Facts(copies=(copies(left2=5),)), DEGRADED, ["copies"]),
-        (Facts(copies=(copies(left2=5, left1=1),)), AT_RISK, ["copies", "copies"]),
-        (Facts(copies=(copies(left0=1),)), AT_RISK, ["copies"]),
-        (Facts(disks=(disk(problem="gone"),)), DEGRADED, ["disk"]),
-        (Facts(disks=(disk(avail=1000 - 1000 * NEAR_FULL),)), DEGRADED, ["near-full"]),
-        (Facts(disks=(disk(avail=0),)), DEGRADED, ["full"]),
-        (Facts(disks=(disk(size=0, avail=0),)), OK, []),
-        (Facts(disks=(disk(partitions=EMPTY_BESIDE), disk())), DEGRADED, ["empty"]),
-        (Facts(disks=(disk(partitions=EMPTY_BESIDE - 1), disk())), OK, []),
-        (Facts(disks=(disk(partitions=EMPTY_BESIDE), disk(is_drained=True))), OK, []),
-        (Facts(disks=(disk(), disk())), OK, []),
-        (Facts(disks=(disk(voteless=3),)), DEGRADED, ["votes"]),
-        (Facts(disks=(disk(quarantined=1),)), DEGRADED, ["quarantined"]),
-        (Facts(disks=(disk(pending=9, pending_oldest_s=NOW_S - 5),)), OK, []),
-        (Facts(disks=(disk(pending=1, pending_oldest_s=NOW_S - PENDING_AGE_MAX_S - 1),)), DEGRADED, ["async-pending"]),
-        (Facts(disks=(disk(pending=PENDING_COUNT_MAX + 1),)), DEGRADED, ["async-pending"]),
-        (Facts(daemons=(daemon(is_complete=False, failures=2),)), DEGRADED, ["pass-failed"]),
-        (Facts(daemons=(daemon(started_s=NOW_S - 86),)), OK, []),
-        (Facts(daemons=(daemon(started_s=NOW_S - 95),)), DEGRADED, ["overdue"]),
-        (Facts(daemons=(daemon(started_s=NOW_S - 95, state="running"),)), OK, []),
-        (Facts(daemons=(daemon(started_s=NOW_S - 600, is_complete=False),)), DEGRADED, ["pass-failed"]),
-        (Facts(daemons=(daemon(started_s=NOW_S - 3600, is_complete=False),)), DEGRADED, ["overdue"]),
-        (Facts(daemons=(daemon(started_s=None, elapsed_s=None),)), OK, []),
-        (Facts(daemons=(daemon(started_s=NOW_S - 9999, is_current=False),)), OK, []),
-        (Facts(daemons=(daemon(handoffs=3),)), DEGRADED, ["handoffs"]),
-        (Facts(replication=(replicated(REPLICATION_AGE_MAX_S + 1),)), DEGRADED, ["replication"]),
-        (Facts(replication=(replicated(RECLAIM_AGE_S + 1),)), AT_RISK, ["replication"]),
-        (Facts(digests={"object.ring.gz": {"n1": "a", "n2": "a"}}), OK, []),
-        (Facts(digests={"object.ring.gz": {"n1": "a", "n2": "b", "n3": "a"}}), DEGRADED, ["ring"]),
-        (Facts(digests={"object.ring.gz": {"n1": "a", "n2": "", "n3": "a"}}), DEGRADED, ["ring"]),
-        (Facts(unknown=(("n1", "object.recon cannot be read"),)), DEGRADED, ["unknown"]),
+        (ClusterSnapshot(), OK, []),
+        (
+            ClusterSnapshot(
+                processes=(process(),), disks=(disk(),), daemons=(daemon(),), replication=(replicated(60),)
+            ),
+            OK,
+            [],
+        ),
+        (ClusterSnapshot(processes=(process(state="starting"),)), DEGRADED, ["process"]),
+        (ClusterSnapshot(processes=(process(), process(state="starting"))), DEGRADED, ["process"]),
+        (ClusterSnapshot(processes=(process("-", "starting", "proxy-server"),)), DEGRADED, ["process"]),
+        (ClusterSnapshot(processes=(process(), process(state="draining"))), OK, []),
+        (ClusterSnapshot(processes=(process(state="held"), process(state="held", role="daemons"))), DEGRADED, ["node"]),
+        (ClusterSnapshot(copies=(copies(left2=5),)), DEGRADED, ["copies"]),
+        (ClusterSnapshot(copies=(copies(left2=5, left1=1),)), AT_RISK, ["copies", "copies"]),
+        (ClusterSnapshot(copies=(copies(left0=1),)), AT_RISK, ["copies"]),
+        (ClusterSnapshot(disks=(disk(problem="gone"),)), DEGRADED, ["disk"]),
+        (ClusterSnapshot(disks=(disk(avail=1000 - 1000 * NEAR_FULL),)), DEGRADED, ["near-full"]),
+        (ClusterSnapshot(disks=(disk(avail=0),)), DEGRADED, ["full"]),
+        (ClusterSnapshot(disks=(disk(size=0, avail=0),)), OK, []),
+        (ClusterSnapshot(disks=(disk(partitions=EMPTY_BESIDE), disk())), DEGRADED, ["empty"]),
+        (ClusterSnapshot(disks=(disk(partitions=EMPTY_BESIDE - 1), disk())), OK, []),
+        (ClusterSnapshot(disks=(disk(partitions=EMPTY_BESIDE), disk(is_drained=True))), OK, []),
+        (ClusterSnapshot(disks=(disk(), disk())), OK, []),
+        (ClusterSnapshot(disks=(disk(voteless=3),)), DEGRADED, ["votes"]),
+        (ClusterSnapshot(disks=(disk(quarantined=1),)), DEGRADED, ["quarantined"]),
+        (ClusterSnapshot(disks=(disk(pending=9, pending_oldest_s=NOW_S - 5),)), OK, []),
+        (
+            ClusterSnapshot(disks=(disk(pending=1, pending_oldest_s=NOW_S - PENDING_AGE_MAX_S - 1),)),
+            DEGRADED,
+            ["async-pending"],
+        ),
+        (ClusterSnapshot(disks=(disk(pending=PENDING_COUNT_MAX + 1),)), DEGRADED, ["async-pending"]),
+        (ClusterSnapshot(daemons=(daemon(is_complete=False, failures=2),)), DEGRADED, ["pass-failed"]),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 86),)), OK, []),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 95),)), DEGRADED, ["overdue"]),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 95, state="running"),)), OK, []),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 600, is_complete=False),)), DEGRADED, ["pass-failed"]),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 3600, is_complete=False),)), DEGRADED, ["overdue"]),
+        (ClusterSnapshot(daemons=(daemon(started_s=None, elapsed_s=None),)), OK, []),
+        (ClusterSnapshot(daemons=(daemon(started_s=NOW_S - 9999, is_current=False),)), OK, []),
+        (ClusterSnapshot(daemons=(daemon(handoffs=3),)), DEGRADED, ["handoffs"]),
+        (ClusterSnapshot(replication=(replicated(REPLICATION_AGE_MAX_S + 1),)), DEGRADED, ["replication"]),
+        (ClusterSnapshot(replication=(replicated(RECLAIM_AGE_S + 1),)), AT_RISK, ["replication"]),
+        (ClusterSnapshot(digests={"object.ring.gz": {"n1": "a", "n2": "a"}}), OK, []),
+        (ClusterSnapshot(digests={"object.ring.gz": {"n1": "a", "n2": "b", "n3": "a"}}), DEGRADED, ["ring"]),
+        (ClusterSnapshot(digests={"object.ring.gz": {"n1": "a", "n2": "", "n3": "a"}}), DEGRADED, ["ring"]),
+        (ClusterSnapshot(unknown=(("n1", "object.recon cannot be read"),)), DEGRADED, ["unknown"]),
     ],
 )
 def test_the_verdict_is_the_worst_of_the_reasons(facts, expected, whats):
     found = reasons(facts, NOW_S)
-    assert (verdict(found), [reason.what for reason in found]) == (expected, whats)
+    assert (overall_health(found), [reason.what for reason in found]) == (expected, whats)
 
 
 def test_the_worst_reasons_come_first():
-    found = reasons(Facts(copies=(copies(left2=1),), replication=(replicated(RECLAIM_AGE_S + 1),)), NOW_S)
+    found = reasons(ClusterSnapshot(copies=(copies(left2=1),), replication=(replicated(RECLAIM_AGE_S + 1),)), NOW_S)
     assert [reason.severity for reason in found] == [AT_RISK, DEGRADED]
 
 
 def test_a_node_whose_ring_differs_is_named():
     digests = {"object.ring.gz": {"n1": "a", "n2": "b", "n3": "a"}}
-    (reason,) = reasons(Facts(digests=digests), NOW_S)
+    (reason,) = reasons(ClusterSnapshot(digests=digests), NOW_S)
     assert reason.node == "n2"
 
 

@@ -6,11 +6,17 @@ import logging
 
 import pytest
 
-from objstore.cluster.local.peer_allowlist import CHECK_INTERVAL_S, LOG_INTERVAL_S, LOGGED_MAX, PeerGate, ring_hosts
+from objstore.cluster.local.peer_allowlist import (
+    CHECK_INTERVAL_S,
+    LOG_INTERVAL_S,
+    LOGGED_MAX,
+    PeerAllowlist,
+    ring_hosts,
+)
 from objstore.cluster.rebalance.changes import AddDrives, NewDrive
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.state import members
-from objstore.cluster.state.members import Member, Members
+from objstore.cluster.state.members import ClusterMember, Members
 from objstore.config.server import ServerSettings
 from objstore.ring.formats.ring_file import save
 from objstore.runtime.disk.fs import Fs
@@ -50,12 +56,12 @@ def networks(*texts):
     ],
 )
 def test_rings_listed_hosts_and_this_machine_are_admitted_and_nobody_else(etc, peer, is_admitted):
-    gate = PeerGate(etc, networks("192.0.2.7", "198.51.100.0/24", "fe80::/16"), SimClock())
+    gate = PeerAllowlist(etc, networks("192.0.2.7", "198.51.100.0/24", "fe80::/16"), SimClock())
     assert gate.admits(peer) is is_admitted
 
 
 def test_this_machines_own_addresses_are_admitted(etc):
-    assert PeerGate(etc, (), SimClock(), lambda: frozenset({"203.0.113.9"})).admits("203.0.113.9")
+    assert PeerAllowlist(etc, (), SimClock(), lambda: frozenset({"203.0.113.9"})).admits("203.0.113.9")
 
 
 def test_both_networks_of_a_ring_are_admitted():
@@ -66,7 +72,7 @@ def test_both_networks_of_a_ring_are_admitted():
 
 def test_a_new_node_is_admitted_within_a_second_and_one_that_left_is_not_for_long(etc):
     clock = SimClock()
-    gate, holder = PeerGate(etc, (), clock), Holder(etc, None, clock)
+    gate, holder = PeerAllowlist(etc, (), clock), RingCoordinator(etc, None, clock)
     assert not gate.admits("10.0.0.5")
     holder.apply(AddDrives(node(5), 5, (NewDrive("d1", 100.0),)), holder.version())
     assert not gate.admits("10.0.0.5")
@@ -82,10 +88,10 @@ def test_a_new_node_is_admitted_within_a_second_and_one_that_left_is_not_for_lon
 
 def test_a_member_without_drives_is_admitted(etc):
     clock = SimClock()
-    gate = PeerGate(etc, (), clock)
+    gate = PeerAllowlist(etc, (), clock)
     assert not gate.admits("10.0.7.1")
     ports = {"object": 6200, "container": 6201, "account": 6202}
-    member = Member("0" * 16, "n7", "z7", 7, "10.0.7.1", 6199, "a" * 64, ports)
+    member = ClusterMember("0" * 16, "n7", "z7", 7, "10.0.7.1", 6199, "a" * 64, ports)
     members.write(etc, Members("0" * 32, 1, 1, member.id, 6203, (member,)), Fs())
     clock.advance(1)
     assert gate.admits("10.0.7.1")
@@ -93,7 +99,7 @@ def test_a_member_without_drives_is_admitted(etc):
 
 def test_a_ring_that_is_damaged_or_gone_keeps_its_nodes(etc):
     clock = SimClock()
-    gate = PeerGate(etc, (), clock).open()
+    gate = PeerAllowlist(etc, (), clock).open()
     for index, path in enumerate(etc.glob("*.ring.gz")):
         if index:
             path.write_bytes(b"rubbish")
@@ -107,7 +113,7 @@ def test_a_host_name_is_looked_up_and_one_that_is_none_is_said(tmp_path, caplog)
     devices = [make_device(0, ip="localhost", replication_ip="10.5.0.1"), make_device(1, ip="x" * 64)]
     ring = make_ring(devices=2, replicas=1)
     save(type(ring)(ring.header, ring.rows, devices), tmp_path / "object.ring.gz")
-    gate = PeerGate(tmp_path, (), SimClock(), frozenset).open()
+    gate = PeerAllowlist(tmp_path, (), SimClock(), frozenset).open()
     assert "10.5.0.1" in gate.addresses()
     assert {"127.0.0.1", "::1"} & set(gate.addresses())
     assert f"{'x' * 64!r} cannot be resolved" in caplog.text
@@ -121,7 +127,7 @@ def test_what_cannot_be_found_out_changes_nothing(etc, caplog):
             return answers.pop()
         raise OSError(errno.EMFILE, "Too many open files")
 
-    gate = PeerGate(etc, (), clock, own).open()
+    gate = PeerAllowlist(etc, (), clock, own).open()
     clock.advance(CHECK_INTERVAL_S)
     assert gate.admits("203.0.113.9")
     clock.advance(CHECK_INTERVAL_S)
@@ -131,7 +137,7 @@ def test_what_cannot_be_found_out_changes_nothing(etc, caplog):
 
 def test_files_are_read_elsewhere_while_connections_are_answered_as_before(etc):
     clock, looks = SimClock(), []
-    gate, holder = PeerGate(etc, (), clock, frozenset, looks.append).open(), Holder(etc, None, clock)
+    gate, holder = PeerAllowlist(etc, (), clock, frozenset, looks.append).open(), RingCoordinator(etc, None, clock)
     holder.apply(AddDrives(node(5), 5, (NewDrive("d1", 100.0),)), holder.version())
     clock.advance(1)
     assert (gate.admits("10.0.0.5"), gate.admits("10.0.0.4"), len(looks)) == (False, True, 1)
@@ -143,7 +149,7 @@ def test_files_are_read_elsewhere_while_connections_are_answered_as_before(etc):
 
 def test_a_refusal_is_logged_once_a_minute_for_each_address(etc, caplog):
     clock = SimClock()
-    gate = PeerGate(etc, (), clock)
+    gate = PeerAllowlist(etc, (), clock)
     with caplog.at_level(logging.WARNING):
         for _ in range(5):
             gate.admits("10.9.9.9")
@@ -157,7 +163,7 @@ def test_a_refusal_is_logged_once_a_minute_for_each_address(etc, caplog):
 
 
 def test_a_scan_of_a_network_takes_no_more_memory(etc):
-    gate = PeerGate(etc, (), SimClock())
+    gate = PeerAllowlist(etc, (), SimClock())
     for number in range(LOGGED_MAX + 100):
         gate.admits(f"10.7.{number >> 8}.{number & 255}")
     assert len(gate._logged) == LOGGED_MAX

@@ -6,7 +6,7 @@ from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cluster.agent.admission import address_of
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
-from objstore.cluster.local.peer_allowlist import rsync_gate
+from objstore.cluster.local.peer_allowlist import rsync_allowlist
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.rebalance.changes import RemoveNode
 from objstore.cluster.state import members
@@ -63,7 +63,7 @@ def test_rsync_admits_whom_the_rings_name_and_the_files_list_and_no_longer_who_l
         conf = first.directory.server_conf("n1", "object")
         conf.write_text(conf.read_text().replace("admit = rings", "admit = rings\nadmit_hosts = 192.0.2.7 fd00:1::/64"))
         servers = read_servers(first.directory)
-        gate = rsync_gate(first.etc, servers)
+        gate = rsync_allowlist(first.etc, servers)
         assert {"127.0.0.1", "127.0.0.3", "192.0.2.7/32", "fd00:1::/64"} <= set(gate.addresses())
         # By hand, as with a node of Swift that is no member.
         builder = str(first.etc / "object.builder")

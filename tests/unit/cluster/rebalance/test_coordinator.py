@@ -10,9 +10,15 @@ import threading
 import pytest
 
 from objstore.cluster.rebalance.changes import AddDrives, DrainDrive, DrainNode, NewDrive, RemoveDrive
-from objstore.cluster.rebalance.coordinator import ForeignRing, Holder, VersionConflict
+from objstore.cluster.rebalance.coordinator import ForeignRing, RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
-from objstore.cluster.state.ring_manifest import InvalidManifest, Manifest, digest_of, parsed_manifest, read_manifest
+from objstore.cluster.state.ring_manifest import (
+    InvalidManifest,
+    RingManifest,
+    digest_of,
+    parsed_manifest,
+    read_manifest,
+)
 from objstore.ring.builder.file import load_builder, save_builder
 from objstore.ring.formats.ring_file import load, save
 from objstore.runtime.disk.fs import Fs
@@ -29,7 +35,7 @@ def etc(tmp_path):
 
 
 def holder(etc, fs=None):
-    return Holder(etc, fs, SimClock())
+    return RingCoordinator(etc, fs, SimClock())
 
 
 def files(etc):
@@ -180,7 +186,7 @@ TWO = ("account", "object")
 def events_of_a_change(etc):
     """(how many effects come before it, all effects)."""
     fs = RecordingFs()
-    held = Holder(make_etc(etc, TWO), fs, SimClock())
+    held = RingCoordinator(make_etc(etc, TWO), fs, SimClock())
     held.version()
     first = len(fs.events)
     held.apply(ADD, 1)
@@ -190,7 +196,7 @@ def events_of_a_change(etc):
 def cut_at(etc, point, template):
     """A directory whose power was cut before an effect of the change."""
     shutil.copytree(template, etc)
-    held = Holder(etc, RecordingFs(stop_after=point), SimClock())
+    held = RingCoordinator(etc, RecordingFs(stop_after=point), SimClock())
     held.version()
     with pytest.raises(PowerCut):
         held.apply(ADD, 1)
@@ -218,7 +224,7 @@ def test_a_crash_in_the_repair_is_repaired_too(tmp_path):
     for point in range(left):
         etc = cut_at(tmp_path / str(point), decided + 1, template)
         with pytest.raises(PowerCut):
-            Holder(etc, RecordingFs(stop_after=point), SimClock()).version()
+            RingCoordinator(etc, RecordingFs(stop_after=point), SimClock()).version()
         assert holder(etc).version() == 2
         check_whole(etc, TWO)
 
@@ -263,7 +269,9 @@ def test_rings_are_durable_before_the_manifest_names_them(tmp_path):
 def test_a_full_disk_leaves_the_old_rings(etc, effect):
     holder(etc).version()
     before = files(etc)
-    held = Holder(etc, RecordingFs(fail={effect: OSError(errno.ENOSPC, "No space left on device")}), SimClock())
+    held = RingCoordinator(
+        etc, RecordingFs(fail={effect: OSError(errno.ENOSPC, "No space left on device")}), SimClock()
+    )
     with pytest.raises(OSError, match="No space left"):
         held.apply(ADD, 1)
     assert holder(etc).version() == 1
@@ -373,7 +381,7 @@ def test_builders_are_made_again_from_the_rings_and_nothing_moves_for_an_hour(et
     for name in RINGS:
         (etc / f"{name}.builder").unlink()
     clock = SimClock()
-    held = Holder(etc, None, clock)
+    held = RingCoordinator(etc, None, clock)
     assert "was not made from a builder here" in held.plan(ADD).refusals[0]
     rings = held.rebuild_from_rings(min_part_hours=1)
     assert rings.version > version
@@ -388,7 +396,7 @@ def test_builders_are_made_again_from_the_rings_and_nothing_moves_for_an_hour(et
 
 
 def test_a_manifest_is_the_same_after_its_bytes():
-    manifest = Manifest(7, {"object.ring.gz": "0" * 64}, {"object-12.builder": "f" * 64})
+    manifest = RingManifest(7, {"object.ring.gz": "0" * 64}, {"object-12.builder": "f" * 64})
     assert parsed_manifest(manifest.to_bytes(), "here") == manifest
 
 

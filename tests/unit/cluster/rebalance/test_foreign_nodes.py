@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from objstore.cluster.rebalance.foreign_nodes import AGAIN_S, ForeignNodes, parsed, ring_digests
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.cluster.rebalance.foreign_nodes import RECHECK_INTERVAL_S, ForeignNodes, parsed, ring_digests
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from tests.support.clock import SimClock
 from tests.support.ring_holder import make_etc
 
@@ -80,7 +80,7 @@ class Asked:
         self.clock = SimClock()
         self.said = {}
         self.asked = []
-        self.foreign = ForeignNodes(self.etc, within, self.clock.monotonic, self.ask)
+        self.foreign = ForeignNodes(self.etc, call_with_timeout, self.clock.monotonic, self.ask)
 
     def ask(self, address):
         self.asked.append(address)
@@ -120,11 +120,11 @@ def test_a_ring_that_it_lacks_is_behind_and_one_that_does_not_concern_it_is_not(
 
 def test_they_are_asked_once_in_a_while_and_at_other_rings_at_once(asked):
     asked.foreign.behind(KNOWN, 1)
-    asked.clock.advance(AGAIN_S - 1)
+    asked.clock.advance(RECHECK_INTERVAL_S - 1)
     asked.foreign.behind(KNOWN, 1)
     assert len(asked.asked) == 3
     asked.foreign.behind(KNOWN, 2)
     assert len(asked.asked) == 6
-    asked.clock.advance(AGAIN_S)
+    asked.clock.advance(RECHECK_INTERVAL_S)
     asked.foreign.behind(KNOWN, 2)
     assert len(asked.asked) == 9

@@ -8,12 +8,12 @@ import shutil
 import pytest
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.health.backfill import VotelessHere
+from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.local.servers import current_nodes
-from objstore.cluster.rebalance.coordinator import Holder
-from objstore.cluster.rebalance.local_steps import LocalSteps
+from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.rebalance.local_steps import LocalStepScheduler
 from objstore.ring.formats.ring_file import load
-from objstore.ring.identity.drive_label import Label, write_label
+from objstore.ring.identity.drive_label import DriveLabel, write_label
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 from tests.support.cluster import objstore
@@ -45,7 +45,7 @@ class Local:
     def __init__(self, root):
         self.directory = ClusterDirectory(root)
         self.clock = SimClock(self.installed_s() + 100)
-        self.steps = LocalSteps(self.directory, nobody_is_asked, None, self.clock)
+        self.steps = LocalStepScheduler(self.directory, nobody_is_asked, None, self.clock)
 
     def installed_s(self):
         return os.stat(self.directory.etc / "rings.json").st_mtime
@@ -98,15 +98,15 @@ def test_nothing_follows_while_a_nodes_replicators_have_not(local, changes):
 
 
 def test_a_drive_of_another_cluster_is_unavailable(local):
-    drives = VotelessHere(local.directory, local.clock)
+    drives = NodeDriveMonitor(local.directory, local.clock)
     assert drives.unavailable("n2") == ()
-    label = Label("0" * 16, "d2", 0, ("127.0.0.1:1", "127.0.0.1:1"))
+    label = DriveLabel("0" * 16, "d2", 0, ("127.0.0.1:1", "127.0.0.1:1"))
     write_label(Fs(), local.directory.nodes / "n2" / "d2", "object", label)
     assert drives.unavailable("n2") == ("d2",)
 
 
 def test_a_node_without_drives_can_be_removed_and_then_delays_no_step(local):
-    root, holder = local.directory.root, Holder(local.directory.etc)
+    root, holder = local.directory.root, RingCoordinator(local.directory.etc)
     assert objstore("drive", "remove", root, "n1", "d1", "--lost", "--yes")[0] == 0
     before = holder.following()
     code, _, error = objstore("node", "remove", root, "n1", "--lost", "--yes")
@@ -118,7 +118,7 @@ def test_a_node_without_drives_can_be_removed_and_then_delays_no_step(local):
 
 
 def test_paused_steps_wait(local):
-    Holder(local.directory.etc).pause(True)
+    RingCoordinator(local.directory.etc).pause(True)
     before = local.draining()
     local.settle()
     assert local.steps.go_on(), "the moves of the last step end"
@@ -148,5 +148,5 @@ def test_where_nothing_is_to_follow_one_small_file_is_read(local):
             raise AssertionError("nothing is to be changed")
 
     (local.directory.etc / "rings.json").write_text('{"version": 1, "rings": {}}')
-    assert not LocalSteps(local.directory, nobody_is_asked, Counting()).go_on()
+    assert not LocalStepScheduler(local.directory, nobody_is_asked, Counting()).go_on()
     assert Counting.reads == [str(local.directory.etc / "rings.json")]

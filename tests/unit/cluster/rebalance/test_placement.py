@@ -16,14 +16,14 @@ from objstore.cluster.rebalance.changes import (
 )
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.placement import place
-from objstore.cluster.rebalance.plan import ChangePlan, InvalidPlan, Step, Usage, plan_from_json
+from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage, InvalidPlan, RebalanceStep, plan_from_json
 from tests.support.ring_holder import NOW_S, make_builder, node
 
 HOUR_S = 3600
 
 
 def placed(builder, change, now_s=NOW_S, **usage):
-    return place("object", builder, change, now_s, Usage(**usage))
+    return place("object", builder, change, now_s, DriveUsage(**usage))
 
 
 def holders(builder, partition):
@@ -42,7 +42,7 @@ def test_an_added_drive_gets_its_share_and_the_plan_says_from_whom():
     assert new.gains == holds(found.builder, 5, "d1") == found.moves.moves
     assert sum(drive.gives for drive in found.moves.drives) == new.gains
     assert found.moves.bytes == 1000 * new.gains
-    assert found.moves.steps == (Step(new.gains, 0),)
+    assert found.moves.steps == (RebalanceStep(new.gains, 0),)
 
 
 def test_a_plan_leaves_the_builder_alone_and_comes_out_the_same_twice():

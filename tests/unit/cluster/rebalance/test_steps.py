@@ -8,16 +8,16 @@ import pytest
 
 from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.cluster.rebalance.changes import Continue, DrainNode
-from objstore.cluster.rebalance.coordinator import Holder
+from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
-from objstore.cluster.rebalance.steps import Steps
-from objstore.cluster.state.node_state import ClusterFacts, NodeFact, cluster_facts_of
+from objstore.cluster.rebalance.steps import StepScheduler
+from objstore.cluster.state.node_state import ClusterView, ObservedNode, cluster_view_of
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.state.ring_manifest import read_manifest
 from objstore.cluster.strict_json import Fields
 from objstore.ring.formats.ring_file import load
-from objstore.runtime.concurrency.timed_calls import within
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
 from tests.support.clock import SimClock
 from tests.support.members import make_members
@@ -33,7 +33,7 @@ class Cluster:
     def __init__(self, etc, change=None):
         self.etc = make_etc(etc, RINGS, nodes=6, drives=2, part_power=6)
         self.clock = SimClock()
-        self.holder = Holder(self.etc, None, self.clock)
+        self.holder = RingCoordinator(self.etc, None, self.clock)
         # Two changes at once, so that the second has partitions to wait for.
         self.holder.apply(DrainNode(node(1)), self.holder.version())
         self.holder.apply(change or DrainNode(node(2)), self.holder.version())
@@ -42,16 +42,16 @@ class Cluster:
 
     def made(self, holder):
         """Servers of no member say of their rings what stands in self.said."""
-        foreign = ForeignNodes(self.etc, within, self.clock.monotonic, self.said.get)
-        return Steps(holder, self.clock, foreign)
+        foreign = ForeignNodes(self.etc, call_with_timeout, self.clock.monotonic, self.said.get)
+        return StepScheduler(holder, self.clock, foreign)
 
     def facts(self, **others):
         """Every node has these rings, and everything is in its place, but for `others`: name → fields of its fact."""
         version = self.holder.version()
         rings = RingState(version, {})
-        nodes = [NodeFact(each.name, each.ip, 0.0, rings, "", version) for each in MEMBERS.nodes]
+        nodes = [ObservedNode(each.name, each.ip, 0.0, rings, "", version) for each in MEMBERS.nodes]
         nodes = [dataclasses.replace(each, **others.get(each.name, {})) for each in nodes]
-        return ClusterFacts("n1", version, {}, tuple(nodes))
+        return ClusterView("n1", version, {}, tuple(nodes))
 
     def go_on(self, members=MEMBERS, **others):
         return self.steps.go_on(self.facts(**others), members.server_addresses())
@@ -177,12 +177,12 @@ def test_however_long_ago_it_was_members_must_have_said_that_all_is_in_place(clu
 def test_without_anybodys_word_a_step_waits_for_an_hour_at_least(tmp_path, hours, wait_s):
     etc = make_etc(tmp_path / "etc", RINGS, nodes=6, hours=hours)
     clock = SimClock()
-    holder = Holder(etc, None, clock)
+    holder = RingCoordinator(etc, None, clock)
     assert holder.unproven_wait_s() == 0
     holder.apply(DrainNode(node(1)), holder.version())
     assert holder.unproven_wait_s() == wait_s
     clock.advance(wait_s - 1)
-    assert Holder(etc, None, clock).unproven_wait_s() == 1
+    assert RingCoordinator(etc, None, clock).unproven_wait_s() == 1
     clock.advance(7)
     assert holder.unproven_wait_s() == 0
 
@@ -193,7 +193,7 @@ def test_paused_steps_wait_until_resumed_whatever_else_changes(cluster):
     assert cluster.moves() and cluster.go_on()
     assert (cluster.rows(), cluster.moves()) == (before, 0) and not cluster.go_on()
     assert "objstore ring resume" in cluster.text()
-    again = Holder(cluster.etc, None, cluster.clock)
+    again = RingCoordinator(cluster.etc, None, cluster.clock)
     again.apply(DrainNode(node(3)), again.version())
     before = cluster.rows()
     cluster.go_on()
@@ -230,28 +230,28 @@ def test_the_node_or_drive_that_holds_up_all_others_is_named(cluster, fact, name
     others = {"n3": {"settled": 0, **fact}, "n4": {"settled": 0}}
     assert f"waiting for: n3, n4; unavailable: {named} (bring it back" in cluster.text(**others)
     facts = cluster.facts(**others)
-    assert cluster_facts_of(Fields(facts.to_json(), "facts")) == facts
+    assert cluster_view_of(Fields(facts.to_json(), "facts")) == facts
 
 
 def test_a_change_of_one_step_has_nothing_that_follows(tmp_path):
     etc = make_etc(tmp_path / "etc", RINGS)
-    holder = Holder(etc, None, SimClock())
+    holder = RingCoordinator(etc, None, SimClock())
     holder.apply(Continue(), holder.version())
     assert not holder.following().has_more
 
 
 def test_after_a_hand_over_the_new_holder_goes_on_and_a_rebuilt_one_does_not(cluster):
-    assert Holder(cluster.etc, None, cluster.clock).following().has_more
+    assert RingCoordinator(cluster.etc, None, cluster.clock).following().has_more
     for path in cluster.etc.glob("*.builder"):
         path.unlink()
-    again = Holder(cluster.etc, None, cluster.clock)
+    again = RingCoordinator(cluster.etc, None, cluster.clock)
     again.rebuild_from_rings()
     assert not again.following().has_more
 
 
 def test_who_only_looks_says_that_the_step_would_be_refused_and_changes_nothing(cluster):
-    class Refusing(Holder):
-        def foresee(self, expected_version):
+    class Refusing(RingCoordinator):
+        def check_next_step(self, expected_version):
             raise ChangeRefused("n4/d1 has no room")
 
     steps = cluster.made(Refusing(cluster.etc, None, cluster.clock))
@@ -264,6 +264,6 @@ def test_who_only_looks_says_that_the_step_would_be_refused_and_changes_nothing(
 
 def test_what_it_waits_for_travels_to_all_nodes(cluster):
     facts = dataclasses.replace(cluster.facts(), steps="the next step follows now")
-    assert cluster_facts_of(Fields(facts.to_json(), "facts")) == facts
+    assert cluster_view_of(Fields(facts.to_json(), "facts")) == facts
     older = {name: value for name, value in facts.to_json().items() if name != "steps"}
-    assert cluster_facts_of(Fields(older, "facts")).steps == ""
+    assert cluster_view_of(Fields(older, "facts")).steps == ""

@@ -62,9 +62,9 @@ def test_a_wrong_value_is_never_quoted():
 
 
 def test_a_node_that_joins_counts_the_version_up_and_again_replaces_itself():
-    members = make_members(2).joined_by(make_member(3))
+    members = make_members(2).with_node(make_member(3))
     assert (members.stamp, [each.name for each in members.nodes]) == ((1, 2), ["n1", "n2", "n3"])
-    moved = members.joined_by(make_member(2, ip="10.0.0.9"))
+    moved = members.with_node(make_member(2, ip="10.0.0.9"))
     assert [each.ip for each in moved.nodes] == ["10.0.0.1", "10.0.0.9", "10.0.0.3"]
 
 
@@ -79,7 +79,7 @@ def test_a_node_that_joins_counts_the_version_up_and_again_replaces_itself():
 )
 def test_a_node_that_clashes_with_another_cannot_join(fields, reason):
     with pytest.raises(MembersError, match=reason):
-        make_members(2).joined_by(make_member(3, **fields))
+        make_members(2).with_node(make_member(3, **fields))
 
 
 def test_the_holder_cannot_leave_before_another_holds():
@@ -87,16 +87,16 @@ def test_the_holder_cannot_leave_before_another_holds():
     with pytest.raises(
         MembersError, match="n1 is the ring coordinator; first run this on another node: objstore node holder"
     ):
-        members.left_by(make_member(1).id)
-    assert members.held_by(make_member(2).id).left_by(make_member(1).id).nodes == (make_member(2),)
+        members.without_node(make_member(1).id)
+    assert members.with_coordinator(make_member(2).id).without_node(make_member(1).id).nodes == (make_member(2),)
 
 
 def test_another_holder_is_another_term():
-    assert make_members(2).held_by(make_member(2).id).stamp == (2, 2)
+    assert make_members(2).with_coordinator(make_member(2).id).stamp == (2, 2)
 
 
 def test_names_are_never_given_twice_while_later_ones_exist():
-    assert free_name(make_members(3).left_by(make_member(2).id)) == "n4"
+    assert free_name(make_members(3).without_node(make_member(2).id)) == "n4"
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@ import dataclasses
 import pytest
 
 from objstore.cluster.state.members import read
-from objstore.cluster.state.membership import Membership, MembersRefused, NotHolder, SplitHolders
+from objstore.cluster.state.membership import Membership, MembersRefused, NotCoordinator, SplitBrain
 from objstore.runtime.disk.fs import Fs
 from tests.support.members import make_member, make_members
 
@@ -32,7 +32,7 @@ def test_newer_members_are_taken_over_durably(tmp_path, second):
             id="same",
         ),
         pytest.param(
-            make_members(3, version=9, holder=3), SplitHolders, "two nodes claim .* in term 1: n3 and n1", id="split"
+            make_members(3, version=9, holder=3), SplitBrain, "two nodes claim .* in term 1: n3 and n1", id="split"
         ),
         pytest.param(
             dataclasses.replace(make_members(3, version=9), cluster="cd" * 16),
@@ -51,16 +51,16 @@ def test_other_members_are_refused(tmp_path, second, new, error, reason):
 
 def test_a_holder_steps_down_for_one_of_a_later_term(tmp_path):
     first = Membership(tmp_path, make_member(1).id, Fs(), make_members(3))
-    assert first.is_holder
+    assert first.is_coordinator
     first.adopt(make_members(3, term=2, version=2, holder=3))
-    assert not first.is_holder
-    with pytest.raises(NotHolder, match=r"the ring coordinator is n3 \(10.0.0.3:6199\)"):
-        first.change(lambda members: members.joined_by(make_member(4)))
+    assert not first.is_coordinator
+    with pytest.raises(NotCoordinator, match=r"the ring coordinator is n3 \(10.0.0.3:6199\)"):
+        first.change(lambda members: members.with_node(make_member(4)))
 
 
 def test_only_the_holder_changes_members(second):
-    with pytest.raises(NotHolder, match="the ring coordinator is n1"):
-        second.change(lambda members: members.joined_by(make_member(4)))
+    with pytest.raises(NotCoordinator, match="the ring coordinator is n1"):
+        second.change(lambda members: members.with_node(make_member(4)))
 
 
 def test_a_change_that_cannot_be_written_is_none(tmp_path):
@@ -70,7 +70,7 @@ def test_a_change_that_cannot_be_written_is_none(tmp_path):
 
     first = Membership(tmp_path, make_member(1).id, Full(), make_members(3))
     with pytest.raises(OSError, match="No space"):
-        first.change(lambda members: members.joined_by(make_member(4)))
+        first.change(lambda members: members.with_node(make_member(4)))
     assert first.members == make_members(3)
 
 

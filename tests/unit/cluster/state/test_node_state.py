@@ -3,16 +3,16 @@ import json
 import pytest
 
 from objstore.cluster.state.node_state import (
-    ClusterFacts,
-    NodeFact,
+    ClusterView,
     NodeState,
-    Push,
+    ObservedNode,
+    PushPlan,
     aged,
     differing,
-    facts_body,
-    lacking,
+    encode_cluster_view,
     node_state_of,
-    parsed_facts,
+    parse_cluster_view,
+    plan_push,
 )
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.strict_json import BadFields, Fields
@@ -29,45 +29,45 @@ def node(version=7, digest=A, foreign=(), members=(1, 4)):
 @pytest.mark.parametrize(
     ("state", "push"),
     [
-        pytest.param(node(), Push(False, False), id="has everything"),
-        pytest.param(node(members=(1, 3)), Push(True, False), id="older members"),
-        pytest.param(node(6, B), Push(False, True), id="older rings"),
-        pytest.param(node(6, A), Push(False, True), id="older manifest of the same rings"),
-        pytest.param(node(7, ""), Push(False, True), id="a ring is missing"),
-        pytest.param(node(6, A, (OBJECT,)), Push(False, True), id="copied by hand what would be pushed"),
+        pytest.param(node(), PushPlan(False, False), id="has everything"),
+        pytest.param(node(members=(1, 3)), PushPlan(True, False), id="older members"),
+        pytest.param(node(6, B), PushPlan(False, True), id="older rings"),
+        pytest.param(node(6, A), PushPlan(False, True), id="older manifest of the same rings"),
+        pytest.param(node(7, ""), PushPlan(False, True), id="a ring is missing"),
+        pytest.param(node(6, A, (OBJECT,)), PushPlan(False, True), id="copied by hand what would be pushed"),
     ],
 )
 def test_a_node_is_sent_what_it_lacks(state, push):
-    assert lacking("n2", (1, 4), HOLDERS, state) == push
+    assert plan_push("n2", (1, 4), HOLDERS, state) == push
 
 
 def test_what_came_by_hand_is_reported_and_sent_over_only_when_forced():
     state = node(7, C, (OBJECT,))
-    push = lacking("n2", (1, 4), HOLDERS, state)
+    push = plan_push("n2", (1, 4), HOLDERS, state)
     assert not push.rings and "n2: object.ring.gz was copied there by hand and is kept" in push.problem
-    assert lacking("n2", (1, 4), HOLDERS, state, is_forced=True) == Push(False, True)
+    assert plan_push("n2", (1, 4), HOLDERS, state, is_forced=True) == PushPlan(False, True)
 
 
 def test_newer_rings_than_the_holders_are_never_replaced():
-    push = lacking("n2", (1, 4), HOLDERS, node(8, B), is_forced=True)
+    push = plan_push("n2", (1, 4), HOLDERS, node(8, B), is_forced=True)
     assert not push.rings and "n2 has rings of version 8, newer than the coordinator's 7" in push.problem
 
 
-FACTS = ClusterFacts(
+FACTS = ClusterView(
     "n1",
     7,
     {OBJECT: A},
     (
-        NodeFact("n1", "10.0.0.1", 0.0, HOLDERS),
-        NodeFact("n2", "10.0.0.2", 3.5, RingState(7, {OBJECT: B}, (OBJECT,)), "by hand", 6, 128),
-        NodeFact("n3", "10.0.0.3", None, RingState(0, {}), "refused"),
+        ObservedNode("n1", "10.0.0.1", 0.0, HOLDERS),
+        ObservedNode("n2", "10.0.0.2", 3.5, RingState(7, {OBJECT: B}, (OBJECT,)), "by hand", 6, 128),
+        ObservedNode("n3", "10.0.0.3", None, RingState(0, {}), "refused"),
     ),
     ("a note",),
 )
 
 
 def test_facts_travel_and_grow_old():
-    assert parsed_facts(facts_body(FACTS)) == FACTS
+    assert parse_cluster_view(encode_cluster_view(FACTS)) == FACTS
     later = aged(FACTS, 10.0)
     assert [node.age_s for node in later.nodes] == [10.0, 13.5, None] and later.age_s == 10.0
 

@@ -6,7 +6,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from objstore.cluster.health.rules import Reason, Verdict
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.status import consistency
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
@@ -29,7 +29,7 @@ SERVERS = [("10.0.0.1", port) for port in range(1, 8)]
     ],
 )
 def test_sentences(chosen, by_policy, unaware, what, expected):
-    found = consistency.sentences(chosen, by_policy, unaware, [Reason(Verdict.DEGRADED, what, "n1", "")])
+    found = consistency.sentences(chosen, by_policy, unaware, [HealthProblem(ClusterHealth.DEGRADED, what, "n1", "")])
     assert all(part in sentence for part, sentence in zip(expected, found, strict=True)), found
 
 
@@ -40,7 +40,7 @@ def test_a_server_of_another_machine_is_asked(tmp_path, monkeypatch, takes_part)
             own = b"X-Objstore-Consistency: strong\r\n" * takes_part
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n%b\r\n" % own)
 
-    monkeypatch.setattr(consistency, "ASK_S", 20.0)
+    monkeypatch.setattr(consistency, "PROBE_TIMEOUT_S", 20.0)
     cluster = Cluster(tmp_path / "c").init()
     with HTTPServer(("127.0.0.1", 0), Other) as server:
         ring = Ring(RingHeader(HASH_BITS - 1), [array("H", [0, 0])], [make_device(0, port=server.server_port)])

@@ -3,9 +3,9 @@
 import pytest
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import Facts, reasons
+from objstore.cluster.health.rules import ClusterSnapshot, reasons
 from objstore.cluster.status import remote_nodes
-from objstore.cluster.status.remote_nodes import of_other_nodes
+from objstore.cluster.status.remote_nodes import remote_node_states
 from tests.support.agents import Agents
 from tests.support.cluster import objstore
 
@@ -13,19 +13,19 @@ from tests.support.cluster import objstore
 @pytest.fixture
 def agents(tmp_path, monkeypatch):
     # The machine of the test may be busy; on an operator's, two seconds are promised.
-    monkeypatch.setattr(remote_nodes, "ASK_S", 20.0)
+    monkeypatch.setattr(remote_nodes, "REQUEST_TIMEOUT_S", 20.0)
     with Agents(tmp_path) as agents:
         yield agents
 
 
 def asked(agents, node):
     (name,) = node.directory.node_names()
-    return agents.blocking(of_other_nodes, node.directory, [name])
+    return agents.blocking(remote_node_states, node.directory, [name])
 
 
 def test_a_directory_of_one_machine_has_no_others(tmp_path):
     objstore("init", tmp_path / "c", "--port", 0, "--nodes", 1)
-    assert of_other_nodes(ClusterDirectory(tmp_path / "c"), ["n1"]) == remote_nodes.OtherNodes()
+    assert remote_node_states(ClusterDirectory(tmp_path / "c"), ["n1"]) == remote_nodes.OtherNodes()
 
 
 def test_nodes_with_the_same_rings_are_nothing_to_say(agents):
@@ -45,7 +45,7 @@ def test_a_node_whose_ring_differs_is_a_reason(agents):
     found = asked(agents, first)
     mine = {name: digest for name, digest in agents.blocking(first.client().facts).digests.items()}
     by_ring = {ring: {"n1": digest, "n2": found.digests["n2"][ring]} for ring, digest in mine.items()}
-    texts = [reason.text for reason in reasons(Facts(digests=by_ring, unknown=found.unknown), 0)]
+    texts = [reason.text for reason in reasons(ClusterSnapshot(digests=by_ring, unknown=found.unknown), 0)]
     assert any("its object.ring.gz differs" in text for text in texts)
     assert any("n2: object.ring.gz was copied there by hand" in text for text in texts)
 
@@ -57,7 +57,7 @@ def test_a_node_whose_drives_catch_up_is_named_on_every_node(agents):
     for node, others in ((first, {"n2", "n3"}), (second, {"n3"}), (third, {"n2"})):
         found = asked(agents, node).voteless
         assert {name for name, count in found.items() if count} == others
-        whats = {(reason.what, reason.node) for reason in reasons(Facts(voteless=found), 0)}
+        whats = {(reason.what, reason.node) for reason in reasons(ClusterSnapshot(voteless=found), 0)}
         assert whats == {("votes", name) for name in others}
 
 

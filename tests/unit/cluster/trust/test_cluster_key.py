@@ -7,14 +7,14 @@ from itertools import pairwise
 
 import pytest
 
-from objstore.cluster.agent.key_rotation import Rotation
+from objstore.cluster.agent.key_rotation import KeyRotation
 from objstore.cluster.trust.cluster_key import (
     OLDEST,
     ClusterKey,
+    ClusterKeyStore,
     KeyFileError,
     KeyRefused,
-    KeyRing,
-    Phase,
+    RotationPhase,
     key_body,
     new_key,
     parse,
@@ -32,7 +32,7 @@ ALL = [FIRST, ANNOUNCED, REPLACED, SETTLED]
 
 def ring(etc, key=FIRST, fs=None):
     (etc / "cluster.key").write_text(key.text() + "\n")
-    return KeyRing(etc, fs or Fs())
+    return ClusterKeyStore(etc, fs or Fs())
 
 
 @pytest.mark.parametrize("key", ALL, ids=lambda key: key.phase.name)
@@ -51,7 +51,7 @@ def test_states_that_nodes_may_be_in_together_accept_each_other(pair):
 
 
 def test_at_the_end_the_old_key_is_nowhere():
-    assert (SETTLED.signing, SETTLED.accepted, SETTLED.phase) == (NEW, (NEW,), Phase.SETTLED)
+    assert (SETTLED.signing, SETTLED.accepted, SETTLED.phase) == (NEW, (NEW,), RotationPhase.SETTLED)
     assert OLD.hex() not in SETTLED.text()
 
 
@@ -72,21 +72,21 @@ def test_at_the_end_the_old_key_is_nowhere():
 def test_a_key_file_that_is_none_is_refused_without_quoting_it(tmp_path, text):
     (tmp_path / "cluster.key").write_text(text)
     with pytest.raises(KeyFileError, match="expected 64 hexadecimal digits; copy it from another node") as caught:
-        KeyRing(tmp_path, Fs())
+        ClusterKeyStore(tmp_path, Fs())
     assert not text or text[:6] not in str(caught.value)
 
 
 def test_a_key_file_that_is_missing_or_no_text_is_named(tmp_path):
     with pytest.raises(KeyFileError, match="cannot be read"):
-        KeyRing(tmp_path, Fs())
+        ClusterKeyStore(tmp_path, Fs())
     (tmp_path / "cluster.key").write_bytes(b"\xff" * 64)
     with pytest.raises(KeyFileError, match="is not UTF-8"):
-        KeyRing(tmp_path, Fs())
+        ClusterKeyStore(tmp_path, Fs())
 
 
 def test_a_key_file_that_came_by_way_of_an_editor_is_the_same(tmp_path):
     (tmp_path / "cluster.key").write_bytes(REPLACED.text().replace("\n", "\r\n").encode("utf-8-sig"))
-    assert KeyRing(tmp_path, Fs()).current == REPLACED
+    assert ClusterKeyStore(tmp_path, Fs()).current == REPLACED
 
 
 def test_a_key_is_in_no_representation_of_anything():
@@ -103,7 +103,7 @@ def test_a_node_takes_over_what_is_later_durably_and_for_its_owner_only(tmp_path
         False,
         True,
     ]
-    assert KeyRing(tmp_path, Fs()).current == SETTLED == keys.current
+    assert ClusterKeyStore(tmp_path, Fs()).current == SETTLED == keys.current
     assert stat.S_IMODE((tmp_path / "cluster.key").stat().st_mode) == 0o600
 
 
@@ -123,7 +123,7 @@ def test_a_disk_that_is_full_leaves_the_key_as_it_was(tmp_path):
     keys = ring(tmp_path, fs=Full())
     with pytest.raises(OSError, match="No space"):
         keys.adopt(ANNOUNCED)
-    assert keys.current == FIRST == KeyRing(tmp_path, Fs()).current
+    assert keys.current == FIRST == ClusterKeyStore(tmp_path, Fs()).current
 
 
 # Rotation, as the holder does it; heard: what the other nodes have
@@ -132,7 +132,7 @@ def test_a_disk_that_is_full_leaves_the_key_as_it_was(tmp_path):
 def rotation(tmp_path, key=FIRST):
     keys = ring(tmp_path, key)
     done = []
-    return keys, Rotation(keys, make_members().holder, lambda: done.append(keys.current)), done
+    return keys, KeyRotation(keys, make_members().holder, lambda: done.append(keys.current)), done
 
 
 def heard(stamp, *numbers):
@@ -144,15 +144,15 @@ def test_each_state_waits_for_every_node(tmp_path):
     members = make_members(3)
     rotation_.begin(heard(OLDEST, 2, 3))
     announced = keys.current
-    assert (announced.phase, announced.signing) == (Phase.ANNOUNCED, OLD)
+    assert (announced.phase, announced.signing) == (RotationPhase.ANNOUNCED, OLD)
     for lacking in ({}, heard(OLDEST, 2, 3), heard(announced.stamp, 2), heard(announced.stamp, 2) | heard(OLDEST, 3)):
         assert not rotation_.go_on(members, lacking)
         assert rotation_.lagging(members, lacking)
     assert rotation_.go_on(members, heard(announced.stamp, 2, 3))
     assert not rotation_.go_on(members, heard(announced.stamp, 2, 3))
-    assert keys.current.phase is Phase.REPLACED and not done
+    assert keys.current.phase is RotationPhase.REPLACED and not done
     assert rotation_.go_on(members, heard(keys.current.stamp, 2, 3))
-    assert keys.current.accepted == (announced.other,) and done[0].phase is Phase.REPLACED
+    assert keys.current.accepted == (announced.other,) and done[0].phase is RotationPhase.REPLACED
     assert not rotation_.is_under_way and not rotation_.go_on(members, heard(keys.current.stamp, 2, 3))
 
 

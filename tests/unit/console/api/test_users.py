@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from objstore.admin.users.operations import Users
+from objstore.admin.users.operations import LocalUsers
 from tests.support.cluster import objstore
 
 BOSS, OWNER = "cluster:admin", "admin:admin"
@@ -36,7 +36,7 @@ def test_keys_are_in_the_answer_that_makes_them_and_in_no_list(ask, directory):
 def test_users_are_limited_and_removed(ask, directory):
     ask("POST", "users", {"user": "photos:größe", "groups": [".admin"]})
     assert ask("PUT", "users/photos:gr%C3%B6%C3%9Fe", {"groups": []}) == (200, {"notes": []})
-    users = Users(directory, "")
+    users = LocalUsers(directory, "")
     assert next(user for user in users.all() if user.account == "photos").groups == ()
     assert ask("DELETE", "users/photos:gr%C3%B6%C3%9Fe") == (200, {"notes": []})
     assert [user.account for user in users.all()] == ["admin", "cluster"]

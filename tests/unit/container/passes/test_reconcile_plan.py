@@ -3,9 +3,9 @@
 import pytest
 
 from objstore.container.passes.reconcile.plan import (
-    Copy,
-    Entry,
-    Step,
+    MisplacedEntry,
+    PolicyCopy,
+    ReconcileStep,
     claim_of,
     entry_of,
     moved_headers,
@@ -20,7 +20,7 @@ from tests.support.objects import ts
 AT = Timestamp.parse("1795238510.65661")
 QUEUE = "1795237200"
 WEEK = 604_800.0
-ENTRY = Entry(QUEUE, "2:/AUTH_a/c/o", 2, "AUTH_a", "c", "o", AT, AT, is_delete=False)
+ENTRY = MisplacedEntry(QUEUE, "2:/AUTH_a/c/o", 2, "AUTH_a", "c", "o", AT, AT, is_delete=False)
 ROW = {
     "name": "2:/AUTH_a/c/o",
     "hash": "1795238510.65661",
@@ -125,11 +125,11 @@ class TestThePolicyOfAContainer:
 
 
 def there(at, offset=0):
-    return Copy(200, Timestamp(at.ticks, offset))
+    return PolicyCopy(200, Timestamp(at.ticks, offset))
 
 
 def gone(at=ZERO, offset=0):
-    return Copy(404, Timestamp(at.ticks, offset))
+    return PolicyCopy(404, Timestamp(at.ticks, offset))
 
 
 OLDER, NEWER = ts(1795238510), ts(1795238511)
@@ -138,27 +138,29 @@ OLDER, NEWER = ts(1795238510), ts(1795238511)
 @pytest.mark.parametrize(
     "right, wrong, step",
     [
-        (gone(), there(AT), Step.MOVE),
-        (gone(OLDER), there(AT), Step.MOVE),
-        (there(OLDER), there(AT), Step.MOVE),
-        (there(AT, 3), there(AT), Step.MOVE),
-        (gone(), there(NEWER), Step.MOVE),
-        (there(NEWER), there(AT), Step.DELETE_OLD),
-        (gone(NEWER), there(AT), Step.DELETE_OLD),
-        (there(AT, 3), gone(AT, 1), Step.DELETE_OLD),
-        (there(AT, 3), gone(), Step.DELETE_OLD),
-        (there(NEWER), gone(), Step.DELETE_OLD),
-        (gone(), there(OLDER), Step.LATER),
-        (gone(), gone(), Step.LATER),
-        (gone(), gone(OLDER), Step.LATER),
-        (there(OLDER), gone(), Step.LATER),
-        (gone(), gone(NEWER), Step.POP),
-        (gone(), gone(AT, 1), Step.POP),
-        (Copy(503), there(AT), Step.FAIL),
-        (gone(), Copy(503), Step.FAIL),
-        (there(NEWER), Copy(503), Step.FAIL),
+        (gone(), there(AT), ReconcileStep.MOVE),
+        (gone(OLDER), there(AT), ReconcileStep.MOVE),
+        (there(OLDER), there(AT), ReconcileStep.MOVE),
+        (there(AT, 3), there(AT), ReconcileStep.MOVE),
+        (gone(), there(NEWER), ReconcileStep.MOVE),
+        (there(NEWER), there(AT), ReconcileStep.DELETE_OLD),
+        (gone(NEWER), there(AT), ReconcileStep.DELETE_OLD),
+        (there(AT, 3), gone(AT, 1), ReconcileStep.DELETE_OLD),
+        (there(AT, 3), gone(), ReconcileStep.DELETE_OLD),
+        (there(NEWER), gone(), ReconcileStep.DELETE_OLD),
+        (gone(), there(OLDER), ReconcileStep.LATER),
+        (gone(), gone(), ReconcileStep.LATER),
+        (gone(), gone(OLDER), ReconcileStep.LATER),
+        (there(OLDER), gone(), ReconcileStep.LATER),
+        (gone(), gone(NEWER), ReconcileStep.POP),
+        (gone(), gone(AT, 1), ReconcileStep.POP),
+        (PolicyCopy(503), there(AT), ReconcileStep.FAIL),
+        (gone(), PolicyCopy(503), ReconcileStep.FAIL),
+        (there(NEWER), PolicyCopy(503), ReconcileStep.FAIL),
     ],
-    ids=lambda value: value.name if isinstance(value, Step) else f"{value.status}@{value.timestamp.internal[9:]}",
+    ids=lambda value: (
+        value.name if isinstance(value, ReconcileStep) else f"{value.status}@{value.timestamp.internal[9:]}"
+    ),
 )
 def test_a_misplaced_write(right, wrong, step):
     assert step_for(ENTRY, right, wrong, 60, WEEK) is step
@@ -166,11 +168,11 @@ def test_a_misplaced_write(right, wrong, step):
 
 @pytest.mark.parametrize("wrong", [gone(), there(OLDER)], ids=["nothing", "an older copy"])
 def test_what_is_not_found_is_given_up_after_the_reclaim_age(wrong):
-    assert step_for(ENTRY, gone(), wrong, WEEK + 1, WEEK) is Step.DROP
+    assert step_for(ENTRY, gone(), wrong, WEEK + 1, WEEK) is ReconcileStep.DROP
 
 
 def test_an_answer_without_sense_is_no_answer():
-    assert not Copy.of(200, {"x-backend-timestamp": "soon"}).is_an_answer
+    assert not PolicyCopy.of(200, {"x-backend-timestamp": "soon"}).is_conclusive
 
 
 def test_a_move_takes_what_belongs_to_the_object_and_nothing_of_the_answer():

@@ -9,9 +9,9 @@ import pytest
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID, hidden_container, new_id
-from objstore.daemon.pass_ import EVERYTHING, Scope
+from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.db.container.broker import ContainerBroker
-from objstore.http.client.external import BadAnswer, ServiceBroken, ServiceSilent, ServiceUnreachable
+from objstore.http.client.external import BadServiceResponse, ServiceBroken, ServiceTimedOut, ServiceUnreachable
 from objstore.http.wsgi.environ import SEGMENTS, KnownSegment
 from objstore.http.wsgi.response import Response, page
 from tests.support.storage_nodes import StorageNodes
@@ -213,13 +213,13 @@ def test_both_ways_come_to_rest(world):
 
 
 LIES = {
-    "silent": ServiceSilent("not a word"),
+    "silent": ServiceTimedOut("not a word"),
     "broken": ServiceBroken("cut off"),
     **{str(status): status for status in (401, 404, 503)},
 }
 MORE_LIES = {
     "unreachable": ServiceUnreachable("nobody there"),
-    "garbage": BadAnswer("no HTTP"),
+    "garbage": BadServiceResponse("no HTTP"),
     **{str(status): status for status in (302, 400, 403, 408, 413, 422, 500, 502, 507)},
 }
 
@@ -464,9 +464,9 @@ def test_partitions_and_devices_can_be_chosen(world):
     daemon = world.daemons[world.primaries()[0]]
     (job,) = daemon.jobs(EVERYTHING)
     partition = int(job.location.partition)
-    assert [found.key for found in daemon.jobs(Scope(partitions=frozenset({partition})))] == [job.key]
-    assert not list(daemon.jobs(Scope(partitions=frozenset({partition + 1}))))
-    assert not list(daemon.jobs(Scope(devices=frozenset({"none"}))))
+    assert [found.key for found in daemon.jobs(PassScope(partitions=frozenset({partition})))] == [job.key]
+    assert not list(daemon.jobs(PassScope(partitions=frozenset({partition + 1}))))
+    assert not list(daemon.jobs(PassScope(devices=frozenset({"none"}))))
 
 
 @pytest.mark.parametrize("mark", ["x-object-sysmeta-crypto-body-meta", "x-object-transient-sysmeta-crypto-meta"])

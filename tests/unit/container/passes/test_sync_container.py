@@ -2,22 +2,31 @@
 
 import pytest
 
-from objstore.container.passes.sync.container import AWAY_AT_MOST, BATCH, FAILED_AT_MOST, ContainerTurn, Share
-from objstore.container.passes.sync.peer import DONE, Said, Verdict
-from objstore.container.passes.sync.progress import Memory, Progress
-from objstore.container.passes.sync.settings import ContainerSyncSettings
-from objstore.container.passes.sync.target import Target
+from objstore.container.passes.sync.container import (
+    BATCH,
+    FAILED_ROWS_MAX,
+    UNAVAILABLE_ROWS_MAX,
+    ContainerSyncRun,
+    SyncShare,
+)
+from objstore.container.passes.sync.peer import DONE, RowSyncResult, RowSyncStatus
+from objstore.container.passes.sync.progress import ContainerSyncProgress, SyncProgressCache
+from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
+from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import BadRequest
 from objstore.core.sync_realms import Realm, Realms, SignedMessage, signature
 from objstore.db.container.sync_rows import raise_points, rows_after, sync_state
 from objstore.db.location import CONTAINERS
 from objstore.db.replication import inbound
 from objstore.db.rows import merge_object_rows
-from objstore.wire.replication.replicate_database import State
+from objstore.wire.replication.replicate_database import DatabaseState
 from tests.support.databases import make_container, row, time_of
 
-ONE, OF_TWO = Share(0, 1), Share(0, 2)
-FAILED, AWAY, REFUSED = (Said(verdict, "so it goes") for verdict in (Verdict.FAILED, Verdict.AWAY, Verdict.REFUSED))
+ONE, OF_TWO = SyncShare(0, 1), SyncShare(0, 2)
+FAILED, AWAY, REFUSED = (
+    RowSyncResult(verdict, "so it goes")
+    for verdict in (RowSyncStatus.FAILED, RowSyncStatus.AWAY, RowSyncStatus.REFUSED)
+)
 
 
 class Turns:
@@ -29,7 +38,7 @@ class Turns:
         if rows:
             self.add(*(f"o{number:04}" for number in range(rows)))
         self.share, self.fares, self.tried = share, {}, []
-        self.progress = Progress("")
+        self.progress = ContainerSyncProgress("")
 
     def set_target(self, target, at):
         items = {"X-Container-Sync-To": [target, time_of(at).internal]}
@@ -50,7 +59,7 @@ class Turns:
         """One turn; (what was tried, the points after it)."""
         self.tried = []
         state = sync_state(self.broker.info())
-        turn = ContainerTurn(self.broker, state, self.share, self.progress, self.bring, concurrency, has_time)
+        turn = ContainerSyncRun(self.broker, state, self.share, self.progress, self.bring, concurrency, has_time)
         self.counts = turn.run()
         return self.tried, self.points()
 
@@ -86,7 +95,7 @@ def test_shares_cover_everything_once():
     names = [f"o{number}" for number in range(200)]
     for count in (1, 2, 3):
         for name in names:
-            assert sum(Share(index, count).owns(name) for index in range(count)) == 1
+            assert sum(SyncShare(index, count).owns(name) for index in range(count)) == 1
 
 
 def test_point_2_stops_before_the_first_row_that_is_not_there(turns):
@@ -100,16 +109,16 @@ def test_point_2_stops_before_the_first_row_that_is_not_there(turns):
 def test_a_new_process_asks_again_and_comes_to_the_same(turns):
     turns.fares["o0004"] = FAILED
     turns.take(), turns.take()
-    turns.progress = Progress("")
+    turns.progress = ContainerSyncProgress("")
     assert turns.take() == (turns.names(4, 5, 6, 7, 8, 9), (10, 4))
 
 
 @pytest.mark.parametrize("said", [AWAY, REFUSED])
 def test_a_step_ends_after_some_rows_in_a_row_for_which_the_peer_was_away(turns, said):
     turns.fares = dict.fromkeys(turns.names(*range(10)), said)
-    assert turns.take() == (turns.names(0, 1, 2), (AWAY_AT_MOST, -1))
+    assert turns.take() == (turns.names(0, 1, 2), (UNAVAILABLE_ROWS_MAX, -1))
     # The first step tries them again, the second goes on: nothing is ever left behind.
-    assert turns.take() == (turns.names(0, 1, 2, 3, 4, 5), (2 * AWAY_AT_MOST, -1))
+    assert turns.take() == (turns.names(0, 1, 2, 3, 4, 5), (2 * UNAVAILABLE_ROWS_MAX, -1))
     turns.fares = {}
     turns.take(), turns.take()
     assert turns.points() == (10, 10)
@@ -123,13 +132,13 @@ def test_rows_that_poison_the_connection_hold_up_nobody_else(turns):
 
 
 def test_many_rows_that_fail_by_themselves_hold_up_nobody_else(tmp_path):
-    count = 2 * FAILED_AT_MOST + BATCH
+    count = 2 * FAILED_ROWS_MAX + BATCH
     turns = Turns(tmp_path, count)
     turns.fares = dict.fromkeys(turns.names(*range(count - 1)), FAILED)
     tried, _ = turns.take()
-    assert len(tried) == FAILED_AT_MOST
+    assert len(tried) == FAILED_ROWS_MAX
     for _ in range(4):
-        assert len(turns.take()[0]) <= 2 * FAILED_AT_MOST
+        assert len(turns.take()[0]) <= 2 * FAILED_ROWS_MAX
     assert turns.progress.confirmed == {count} and turns.points() == (count, -1)
     # One that would go now is reached however many before it fail.
     turns.fares.pop("o0150")
@@ -204,20 +213,20 @@ def test_a_replica_that_hears_of_a_new_target_begins_at_the_first_row(turns):
     turns.take(), turns.take()
     info = turns.broker.info()
     heard = {"X-Container-Sync-To": ["//realm/two/a/other", time_of(9).internal]}
-    remote = State(
+    remote = DatabaseState(
         max_row=1, hash="x", id="remote", created_at=info.created_at, put_timestamp=info.put_timestamp,
         delete_timestamp=info.delete_timestamp, metadata=heard,
     )  # fmt: skip
     now = time_of(10).internal
-    turns.broker.database.write(lambda connection: inbound.take_over(connection, CONTAINERS, remote, now))
+    turns.broker.database.write(lambda connection: inbound.merge_remote_state(connection, CONTAINERS, remote, now))
     assert turns.points() == (-1, -1)
     turns.take()
-    turns.broker.database.write(lambda connection: inbound.take_over(connection, CONTAINERS, remote, now))
+    turns.broker.database.write(lambda connection: inbound.merge_remote_state(connection, CONTAINERS, remote, now))
     assert turns.points()[0] == 10
 
 
 def test_memory_is_bounded():
-    memory = Memory(most=10)
+    memory = SyncProgressCache(most=10)
     memory.of("a", "1").confirmed.update(range(5))
     memory.tidy()
     assert memory.of("a", "1").confirmed and not memory.of("a", "2").confirmed
@@ -245,7 +254,7 @@ REALMS = Realms({"R": Realm("R", ("first", "second"), {"TWO": "https://two:8443/
     ],
 )
 def test_where_a_container_is_synced_to(value, url):
-    assert Target.of(value, "k", REALMS, ("host",)).url == url
+    assert SyncTarget.of(value, "k", REALMS, ("host",)).url == url
 
 
 @pytest.mark.parametrize(
@@ -274,11 +283,11 @@ def test_where_a_container_is_synced_to(value, url):
 )
 def test_cve_2026_50221_a_container_may_not_be_synced_to_just_any_address(value):
     with pytest.raises(BadRequest):
-        Target.of(value, "k", REALMS, ("host",))
+        SyncTarget.of(value, "k", REALMS, ("host",))
 
 
 def test_a_request_is_signed_over_the_path_as_it_is_sent():
-    target = Target.of("//r/two/a/c", "kéy", REALMS, ())
+    target = SyncTarget.of("//r/two/a/c", "kéy", REALMS, ())
     path = target.object_path("o é?")
     assert path == "/v1/a/c/o%20%C3%A9%3F"
     headers = dict(target.credentials("PUT", path, "1.0", "n"))
@@ -287,9 +296,11 @@ def test_a_request_is_signed_over_the_path_as_it_is_sent():
 
 
 def test_without_a_realm_the_key_is_said():
-    headers = dict(Target.of("http://host/v1/a/c", "k", REALMS, ("host",)).credentials("PUT", "/v1/a/c/o", "1.0", "n"))
+    headers = dict(
+        SyncTarget.of("http://host/v1/a/c", "k", REALMS, ("host",)).credentials("PUT", "/v1/a/c/o", "1.0", "n")
+    )
     assert headers == {"X-Timestamp": "1.0", "X-Container-Sync-Key": "k"}
 
 
 def test_cve_2026_50221_no_host_is_asked_by_url_unless_the_operator_names_it():
-    assert ContainerSyncSettings().allowed_sync_hosts == ()
+    assert ContainerSyncDaemonSettings().allowed_sync_hosts == ()

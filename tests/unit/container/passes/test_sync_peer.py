@@ -2,10 +2,10 @@
 
 import pytest
 
-from objstore.container.passes.sync.peer import Peer, Verdict
-from objstore.container.passes.sync.target import Target
+from objstore.container.passes.sync.peer import RemoteCluster, RowSyncStatus
+from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.http.client.external import Outgoing
+from objstore.http.client.external import ServiceClient
 from tests.support.raw_peers import raw_peer
 
 AT = Timestamp.parse("1700000000.00000")
@@ -17,12 +17,12 @@ def answer(status, *lines, body=b""):
 
 
 def target_at(port, key="k"):
-    return Target(f"http://127.0.0.1:{port}", "/v1/a/c", None, key)
+    return SyncTarget(f"http://127.0.0.1:{port}", "/v1/a/c", None, key)
 
 
 def said(method, *pieces, timeout_s=30.0):
     """What comes of a request that is answered with these pieces; None hangs up."""
-    peer = Peer([Outgoing(connect_timeout_s=30.0, timeout_s=timeout_s)])
+    peer = RemoteCluster([ServiceClient(connect_timeout_s=30.0, timeout_s=timeout_s)])
     with raw_peer(pieces) as (node, _):
         target = target_at(node.address[1])
         if method == "HEAD":
@@ -45,7 +45,7 @@ def said(method, *pieces, timeout_s=30.0):
     ],
 )
 def test_a_plain_yes_is_one(method, reply):
-    assert said(method, reply).verdict is Verdict.DONE
+    assert said(method, reply).verdict is RowSyncStatus.DONE
 
 
 @pytest.mark.parametrize(
@@ -80,20 +80,20 @@ def test_what_is_there_is_known_by_its_time_alone(reply, found):
 )
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_half_an_answer_is_none(method, reply):
-    assert said(method, reply, None).verdict is Verdict.AWAY
+    assert said(method, reply, None).verdict is RowSyncStatus.AWAY
 
 
 @pytest.mark.parametrize(
     ("status", "verdict"),
     [
-        (301, Verdict.FAILED),
-        (400, Verdict.FAILED),
-        (401, Verdict.REFUSED),
-        (403, Verdict.REFUSED),
-        (404, Verdict.REFUSED),
-        (413, Verdict.FAILED),
-        (503, Verdict.FAILED),
-        (999, Verdict.FAILED),
+        (301, RowSyncStatus.FAILED),
+        (400, RowSyncStatus.FAILED),
+        (401, RowSyncStatus.REFUSED),
+        (403, RowSyncStatus.REFUSED),
+        (404, RowSyncStatus.REFUSED),
+        (413, RowSyncStatus.FAILED),
+        (503, RowSyncStatus.FAILED),
+        (999, RowSyncStatus.FAILED),
     ],
 )
 def test_a_refusal_is_none_either(status, verdict):
@@ -101,10 +101,10 @@ def test_a_refusal_is_none_either(status, verdict):
 
 
 def test_silence_and_nobody_are_away():
-    assert said("DELETE", timeout_s=0.1).verdict is Verdict.AWAY
+    assert said("DELETE", timeout_s=0.1).verdict is RowSyncStatus.AWAY
     with raw_peer([None]) as (node, _):
         gone = node.address[1]
-    assert Peer([Outgoing()]).delete(target_at(gone), "o", AT).verdict is Verdict.AWAY
+    assert RemoteCluster([ServiceClient()]).delete(target_at(gone), "o", AT).verdict is RowSyncStatus.AWAY
 
 
 def test_each_request_takes_the_next_way():
@@ -118,13 +118,13 @@ def test_each_request_takes_the_next_way():
             asked.append((self.name, url))
             raise ValueError("enough")
 
-    peer = Peer([Way("a"), Way("b")])
+    peer = RemoteCluster([Way("a"), Way("b")])
     for _ in range(3):
-        peer.delete(Target("http://x", "/v1/a/c", None, "k"), "o p", AT)
+        peer.delete(SyncTarget("http://x", "/v1/a/c", None, "k"), "o p", AT)
     assert asked == [(name, "http://x/v1/a/c/o%20p") for name in "aba"]
 
 
 def test_no_key_is_in_what_is_said():
     with raw_peer([b"junk\r\n\r\n", None]) as (node, _):
-        found = Peer([Outgoing()]).delete(target_at(node.address[1], "planted-secret"), "o", AT)
-    assert found.verdict is Verdict.AWAY and "planted-secret" not in found.why
+        found = RemoteCluster([ServiceClient()]).delete(target_at(node.address[1], "planted-secret"), "o", AT)
+    assert found.verdict is RowSyncStatus.AWAY and "planted-secret" not in found.why

@@ -6,9 +6,9 @@ import time
 import pytest
 
 from objstore.container.passes.update import daemon
-from objstore.container.passes.update.change_tracker import Look, Seen, look
+from objstore.container.passes.update.change_tracker import DatabaseChangeTracker, FileSignature, file_signature
 from objstore.container.passes.update.daemon import ContainerUpdater
-from objstore.daemon.pass_ import EVERYTHING, Scope
+from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.db.location import CONTAINERS, Location
 from objstore.runtime.disk.devices import Devices
 from tests.support.clock import SimClock
@@ -127,7 +127,7 @@ def test_what_came_into_a_deleted_container_is_reported_when_it_has_stayed(tmp_p
     broker.delete(time_of(5))
     broker.add(row("late"))
     assert broker.info().is_revived
-    changed_s = look(broker.database.location).newest_ns / 1e9
+    changed_s = file_signature(broker.database.location).newest_ns / 1e9
     accounts = Accounts()
     the_pass = updater(tmp_path, accounts, clock, is_strong=is_strong)
     clock.seconds = changed_s + age_s
@@ -142,10 +142,10 @@ def test_what_was_heard_is_told_again_when_it_is_four_times_as_old(tmp_path, clo
     """An account replicator may bring older counts after the report, and nobody can tell them from newer ones."""
     make_container(tmp_path).add(row("o"))
     accounts = Accounts()
-    the_pass = updater(tmp_path, accounts, clock, seen=Seen(again_s=60.0))
+    the_pass = updater(tmp_path, accounts, clock, seen=DatabaseChangeTracker(again_s=60.0))
     assert run(the_pass).counts["success"] == 1
     location = next(iter(the_pass.jobs(EVERYTHING))).location
-    changed_s = look(location).newest_ns / 1e9
+    changed_s = file_signature(location).newest_ns / 1e9
     times = []
     for age_s in (2, 10, 61, 63, 200, 250, 255, 1000, 1030):
         clock.seconds = changed_s + age_s
@@ -160,7 +160,7 @@ def test_of_many_that_fall_due_at_once_a_pass_tells_a_few(tmp_path, clock):
     for number in range(25):
         make_container(tmp_path, f"c{number}")
     accounts = Accounts()
-    the_pass = updater(tmp_path, accounts, clock, seen=Seen(again_s=60.0))
+    the_pass = updater(tmp_path, accounts, clock, seen=DatabaseChangeTracker(again_s=60.0))
     clock.seconds = time.time() + 5
     assert run(the_pass).counts["success"] == 25
     clock.advance(5)
@@ -172,8 +172,10 @@ def test_of_many_that_fall_due_at_once_a_pass_tells_a_few(tmp_path, clock):
 def test_other_replicas_tell_less_often(tmp_path, clock):
     make_container(tmp_path)
     accounts = Accounts()
-    the_pass = updater(tmp_path, accounts, clock, seen=Seen(again_s=60.0), rank=lambda device, partition: 1)
-    clock.seconds = look(next(iter(the_pass.jobs(EVERYTHING))).location).newest_ns / 1e9
+    the_pass = updater(
+        tmp_path, accounts, clock, seen=DatabaseChangeTracker(again_s=60.0), rank=lambda device, partition: 1
+    )
+    clock.seconds = file_signature(next(iter(the_pass.jobs(EVERYTHING))).location).newest_ns / 1e9
     for later_s, told in ((2, 3), (2, 0), (200, 0), (60, 3)):
         clock.advance(later_s)
         accounts.told.clear()
@@ -184,10 +186,10 @@ def test_other_replicas_tell_less_often(tmp_path, clock):
 def test_a_quiet_partition_is_passed_over_until_something_in_it_changes_or_is_due(tmp_path, clock, monkeypatch):
     broker, looks = make_container(tmp_path), []
     accounts = Accounts()
-    the_pass = updater(tmp_path, accounts, clock, seen=Seen(again_s=60.0))
+    the_pass = updater(tmp_path, accounts, clock, seen=DatabaseChangeTracker(again_s=60.0))
     for _ in range(3):
         run(the_pass)
-    monkeypatch.setattr(daemon, "look", lambda location: looks.append(location) or look(location))
+    monkeypatch.setattr(daemon, "file_signature", lambda location: looks.append(location) or file_signature(location))
     run(the_pass)
     assert not looks
     broker.add(row("o"))
@@ -206,8 +208,8 @@ def test_after_a_restart_only_what_has_changed_since_the_last_whole_pass_is_open
     make_container(tmp_path, "old")
     changed_s = time.time()
     clock.seconds = changed_s + 5
-    assert run(updater(tmp_path, Accounts(), clock, seen=Seen(settled_s=changed_s + 2))).job_count == 0
-    assert run(updater(tmp_path, Accounts(), clock, seen=Seen(settled_s=changed_s))).job_count == 1
+    assert run(updater(tmp_path, Accounts(), clock, seen=DatabaseChangeTracker(settled_s=changed_s + 2))).job_count == 0
+    assert run(updater(tmp_path, Accounts(), clock, seen=DatabaseChangeTracker(settled_s=changed_s))).job_count == 1
 
 
 def test_recon_knows_when_the_last_pass_began_that_left_nothing_to_do(tmp_path, clock):
@@ -232,7 +234,7 @@ def test_recon_knows_when_the_last_pass_began_that_left_nothing_to_do(tmp_path, 
 def test_an_account_that_is_gone_is_no_failure_when_it_is_told_again(tmp_path, clock):
     make_container(tmp_path)
     accounts = Accounts()
-    the_pass = updater(tmp_path, accounts, clock, seen=Seen(again_s=60.0), suppression_s=0.0)
+    the_pass = updater(tmp_path, accounts, clock, seen=DatabaseChangeTracker(again_s=60.0), suppression_s=0.0)
     clock.seconds = time.time() + 2
     run(the_pass)
     clock.advance(2)
@@ -274,16 +276,16 @@ def test_only_what_is_in_scope_is_told(tmp_path, clock):
     make_container(tmp_path)
     accounts = Accounts()
     the_pass = updater(tmp_path, accounts, clock)
-    run(the_pass, Scope(devices=frozenset({"sdz"})))
-    run(the_pass, Scope(partitions=frozenset({8})))
+    run(the_pass, PassScope(devices=frozenset({"sdz"})))
+    run(the_pass, PassScope(partitions=frozenset({8})))
     assert accounts.told == []
-    run(the_pass, Scope(devices=frozenset({"sda1"}), partitions=frozenset({7})))
+    run(the_pass, PassScope(devices=frozenset({"sda1"}), partitions=frozenset({7})))
     assert len(accounts.told) == 3
 
 
 def test_what_changed_a_moment_ago_is_not_believed(tmp_path):
     location = make_container(tmp_path).database.location
-    seen, before = Seen(), look(location)
+    seen, before = DatabaseChangeTracker(), file_signature(location)
     changed_s = before.newest_ns / 1e9
     seen.remember(location, before, changed_s + 0.5)
     assert not seen.is_unchanged(location, before)
@@ -293,7 +295,7 @@ def test_what_changed_a_moment_ago_is_not_believed(tmp_path):
 
 def test_a_file_dated_in_the_future_is_remembered_and_due_in_time():
     location = Location("/d", CONTAINERS, "1", "0" * 32)
-    seen, before = Seen(again_s=60.0), Look(((1, 2, 3),), 2_000_000_000_000_000_000)
+    seen, before = DatabaseChangeTracker(again_s=60.0), FileSignature(((1, 2, 3),), 2_000_000_000_000_000_000)
     seen.remember(location, before, 1_000_000_000.0)
     assert seen.is_unchanged(location, before)
     assert [seen.is_due(location, 1_000_000_000.0 + later_s) for later_s in (1, 59, 60)] == [False, False, True]
@@ -301,26 +303,26 @@ def test_a_file_dated_in_the_future_is_remembered_and_due_in_time():
 
 def test_what_was_noted_by_a_clock_that_went_back_is_due():
     location = Location("/d", CONTAINERS, "1", "0" * 32)
-    seen = Seen(again_s=60.0)
-    seen.remember(location, Look(((1, 2, 3),), 1_999_999_000_000_000_000), 2_000_000_000.0)
+    seen = DatabaseChangeTracker(again_s=60.0)
+    seen.remember(location, FileSignature(((1, 2, 3),), 1_999_999_000_000_000_000), 2_000_000_000.0)
     assert not seen.is_due(location, 2_000_000_001.0)
     assert seen.is_due(location, 1_000_000_000.0)
 
 
 def test_memory_of_databases_is_bounded_and_forgets_those_that_are_gone():
-    seen = Seen(limit=2)
+    seen = DatabaseChangeTracker(limit=2)
     places = [Location("/d", CONTAINERS, "1", f"{number:032x}") for number in range(3)]
     for place in places:
-        seen.remember(place, Look((), 0), 10.0)
-    assert [seen.is_unchanged(place, Look((), 0)) for place in places] == [True, True, False]
+        seen.remember(place, FileSignature((), 0), 10.0)
+    assert [seen.is_unchanged(place, FileSignature((), 0)) for place in places] == [True, True, False]
     seen.forget_others({places[1].directory})
-    assert [seen.is_unchanged(place, Look((), 0)) for place in places] == [False, True, False]
+    assert [seen.is_unchanged(place, FileSignature((), 0)) for place in places] == [False, True, False]
 
 
 def test_a_directory_without_a_database_is_passed_over(tmp_path, clock):
     location = make_container(tmp_path).database.location
     os.unlink(location.new_path)
-    assert look(location) is None
+    assert file_signature(location) is None
     assert run(updater(tmp_path, Accounts(), clock)).job_count == 0
 
 

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from objstore.db.container.sync_links import is_synced, link_path, linked, settle
+from objstore.db.container.sync_links import is_synced, link_path, linked, update_link
 from objstore.runtime.disk.fs import Fs
 from tests.support.databases import container_databases, make_container, row, time_of
 
@@ -38,7 +38,7 @@ def set_metadata(broker, items):
 def synced(tmp_path, databases=None):
     broker = make_container(tmp_path, databases=databases)
     set_metadata(broker, BOTH)
-    broker.settle_sync_link()
+    broker.update_sync_link()
     return broker
 
 
@@ -49,7 +49,7 @@ def test_link_leads_to_the_database_and_goes_with_the_key(tmp_path):
     assert link == str(tmp_path / "sda1/sync_containers/7" / hash_hex[-3:] / hash_hex / f"{hash_hex}.db")
     assert os.path.islink(link) and os.path.samefile(link, broker.database.location.new_path)
     set_metadata(broker, {"X-Container-Sync-Key": ["", time_of(2).internal]})
-    broker.settle_sync_link()
+    broker.update_sync_link()
     assert not os.path.lexists(link) and not os.path.exists(os.path.dirname(link))
 
 
@@ -57,7 +57,7 @@ def test_settling_again_changes_nothing(tmp_path):
     broker = synced(tmp_path)
     link = link_path(broker.database.location)
     before = os.lstat(link).st_ino
-    broker.settle_sync_link()
+    broker.update_sync_link()
     assert os.lstat(link).st_ino == before
     assert os.listdir(os.path.dirname(link)) == [os.path.basename(link)]
 
@@ -74,13 +74,13 @@ def test_link_follows_a_container_that_has_sharded(tmp_path):
     location = broker.database.location
     fresh = f"{location.directory}/{location.hash}_1700000000.00000.db"
     os.rename(location.new_path, fresh)
-    broker.settle_sync_link()
+    broker.update_sync_link()
     assert os.path.samefile(link_path(location), fresh)
 
 
 def test_container_without_links_makes_no_directory(tmp_path):
     broker = make_container(tmp_path)
-    broker.settle_sync_link()
+    broker.update_sync_link()
     assert os.listdir(tmp_path / "sda1") == ["containers"]
 
 
@@ -100,7 +100,7 @@ def test_link_of_a_database_that_has_gone_is_still_named_and_settled_away(tmp_pa
     location = broker.database.location
     shutil.rmtree(location.directory)
     assert list(linked(location.device_path)) == [location]
-    broker.settle_sync_link()
+    broker.update_sync_link()
     assert list(linked(location.device_path)) == []
 
 
@@ -119,7 +119,7 @@ def test_link_that_cannot_be_made_is_logged_and_made_the_next_time(tmp_path, cap
     assert not os.path.lexists(link_path(broker.database.location))
     fs.is_full = False
     broker.add(row("o"))
-    broker.settle_sync_link()
+    broker.update_sync_link()
     assert os.path.exists(link_path(broker.database.location))
 
 
@@ -128,5 +128,5 @@ def test_foreign_link_is_corrected(tmp_path):
     link = link_path(broker.database.location)
     os.unlink(link)
     os.symlink("/nowhere", link)
-    settle(broker.database, broker.info().metadata)
+    update_link(broker.database, broker.info().metadata)
     assert os.path.samefile(link, broker.database.location.new_path)

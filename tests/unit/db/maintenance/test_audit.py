@@ -7,8 +7,8 @@ import pytest
 
 from objstore.core.listing import Selection
 from objstore.daemon.database_auditor import DatabaseAuditor
-from objstore.daemon.pace import Pace
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassReport, Scope
+from objstore.daemon.pace import Pacer
+from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassReport, PassScope
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
@@ -150,7 +150,7 @@ def test_an_audit_changes_no_byte(tmp_path):
 
 
 def test_reading_is_followed_by_a_rest(tmp_path):
-    pace, broker = Pace(1e-6), full_container(tmp_path)
+    pace, broker = Pacer(1e-6), full_container(tmp_path)
     the_pass = DatabaseAuditor("x", broker.database.shared, Devices(tmp_path, False), LOGGER, pace)
     (job,) = the_pass.jobs(EVERYTHING)
     assert pace.wait_s(green.monotonic()) == 0
@@ -160,9 +160,9 @@ def test_reading_is_followed_by_a_rest(tmp_path):
 
 def test_scope_narrows_the_jobs(tmp_path):
     broker = make_container(tmp_path)
-    assert len(audited(broker, tmp_path, Scope(partitions=frozenset({7})))) == 1
-    assert not audited(broker, tmp_path, Scope(partitions=frozenset({8})))
-    assert not audited(broker, tmp_path, Scope(devices=frozenset({"sdz"})))
+    assert len(audited(broker, tmp_path, PassScope(partitions=frozenset({7})))) == 1
+    assert not audited(broker, tmp_path, PassScope(partitions=frozenset({8})))
+    assert not audited(broker, tmp_path, PassScope(devices=frozenset({"sdz"})))
 
 
 def test_a_device_that_cannot_be_read_is_a_failure(tmp_path):

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from objstore.core.hashing import HashSecrets
-from objstore.db.maintenance.check import arrived_problem, names_in, path_matches
+from objstore.db.maintenance.check import names_in, path_matches, received_file_problem
 from tests.support.damage import damage, emptied
 from tests.support.databases import SECRETS, VECTORS, make_account, make_container, row
 
@@ -45,6 +45,6 @@ def test_file_of_a_peer_whose_index_is_damaged_is_refused(tmp_path):
     broker.add_many([row("a"), row("b")])
     broker.database.flush()
     location = broker.database.location
-    assert not arrived_problem(location.new_path, SECRETS, location.hash)
+    assert not received_file_problem(location.new_path, SECRETS, location.hash)
     damage(location.new_path, "ix_object_deleted_name", emptied)
-    assert "index" in arrived_problem(location.new_path, SECRETS, location.hash)
+    assert "index" in received_file_problem(location.new_path, SECRETS, location.hash)

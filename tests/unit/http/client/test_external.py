@@ -11,13 +11,13 @@ import pytest
 
 from objstore.http.client import connecting
 from objstore.http.client.external import (
-    BadAnswer,
-    Outgoing,
+    BadServiceResponse,
     ServiceBroken,
+    ServiceClient,
     ServiceError,
-    ServiceSilent,
+    ServiceTimedOut,
+    ServiceTrust,
     ServiceUnreachable,
-    Trust,
     proxy_address,
 )
 from objstore.http.transport.tls import server_context
@@ -42,7 +42,7 @@ def here(authority):
 
 @contextmanager
 def client(**options):
-    outgoing = Outgoing(**{"connect_timeout_s": 20, "timeout_s": 20} | options)
+    outgoing = ServiceClient(**{"connect_timeout_s": 20, "timeout_s": 20} | options)
     try:
         yield outgoing
     finally:
@@ -72,7 +72,7 @@ def url_of(server, scheme="http", host=None, path="/v3/x"):
 def test_a_request_and_its_answer(scheme, body, here, authority):
     with (
         running_server(echo, tls=here if scheme == "https" else None) as server,
-        client(trust=Trust(authority.ca_file)) as out,
+        client(trust=ServiceTrust(authority.ca_file)) as out,
     ):
         answer = out.request("POST", url_of(server, scheme), [("X-A", "b")], body)
     assert (answer.status, answer.body, answer.headers["x-scheme"]) == (200, body, scheme)
@@ -84,7 +84,7 @@ def test_blocks_of_known_length_are_sent_and_an_answer_is_read_in_blocks(scheme,
     blocks = [os.urandom(100_000) for _ in range(20)]
     with (
         running_server(echo, tls=here if scheme == "https" else None) as server,
-        client(trust=Trust(authority.ca_file)) as out,
+        client(trust=ServiceTrust(authority.ca_file)) as out,
         out.open("PUT", url_of(server, scheme), (), iter(blocks), 2_000_000) as answer,
     ):
         assert (answer.status, answer.length) == (200, 2_000_000)
@@ -95,14 +95,14 @@ def test_blocks_of_known_length_are_sent_and_an_answer_is_read_in_blocks(scheme,
 def test_connections_are_used_again(scheme, here, authority):
     with (
         running_server(echo, tls=here if scheme == "https" else None) as server,
-        client(trust=Trust(authority.ca_file)) as out,
+        client(trust=ServiceTrust(authority.ca_file)) as out,
     ):
         ports = {out.request("GET", url_of(server, scheme)).headers["x-port"] for _ in range(5)}
     assert len(ports) == 1
 
 
 def test_a_name_is_looked_up_and_verified(here, authority):
-    with running_server(echo, tls=here) as server, client(trust=Trust(authority.ca_file)) as out:
+    with running_server(echo, tls=here) as server, client(trust=ServiceTrust(authority.ca_file)) as out:
         assert out.request("GET", url_of(server, "https", "localhost")).status == 200
 
 
@@ -111,7 +111,7 @@ def test_a_server_that_does_not_shake_hands_leaves_time_for_the_next(here, autho
     with (
         running_server(echo, tls=here) as server,
         socket.create_server(("127.0.0.1", 0)) as frozen,
-        client(trust=Trust(authority.ca_file), connect_timeout_s=2) as out,
+        client(trust=ServiceTrust(authority.ca_file), connect_timeout_s=2) as out,
     ):
         stand_for(monkeypatch, connecting, frozen.getsockname(), (server.host, server.port))
         assert out.request("GET", "https://localhost/").status == 200
@@ -121,7 +121,7 @@ def test_a_name_is_sent_so_that_the_server_can_choose_its_certificate(here, auth
     asked = []
     context = server_context(authority.issue("localhost"), None)
     context.sni_callback = lambda session, name, _: asked.append(name)
-    with running_server(echo, tls=context) as server, client(trust=Trust(authority.ca_file)) as out:
+    with running_server(echo, tls=context) as server, client(trust=ServiceTrust(authority.ca_file)) as out:
         out.request("GET", url_of(server, "https", "localhost"))
     assert asked == ["localhost"]
 
@@ -134,7 +134,7 @@ def test_cve_2013_6396_a_server_that_nobody_vouches_for_is_not_asked(here):
 
 def test_a_certificate_of_another_name_is_not_trusted(authority):
     context = server_context(authority.issue("elsewhere.example"), None)
-    with running_server(echo, tls=context) as server, client(trust=Trust(authority.ca_file)) as out:
+    with running_server(echo, tls=context) as server, client(trust=ServiceTrust(authority.ca_file)) as out:
         with pytest.raises(ServiceUnreachable, match="not trusted: .*mismatch"):
             out.request("GET", url_of(server, "https"))
         with pytest.raises(ServiceUnreachable, match="not trusted: .*mismatch"):
@@ -143,7 +143,7 @@ def test_a_certificate_of_another_name_is_not_trusted(authority):
 
 def test_insecure_believes_anybody(authority):
     context = server_context(authority.issue("elsewhere.example"), None)
-    with running_server(echo, tls=context) as server, client(trust=Trust(is_insecure=True)) as out:
+    with running_server(echo, tls=context) as server, client(trust=ServiceTrust(is_insecure=True)) as out:
         assert out.request("GET", url_of(server, "https")).status == 200
 
 
@@ -153,14 +153,14 @@ def test_a_client_shows_its_certificate_where_that_is_asked_for(here, authority)
     context.load_verify_locations(authority.ca_file)
     mine = authority.issue("a client")
     with running_server(echo, tls=context) as server:
-        with client(trust=Trust(authority.ca_file, cert_file=mine)) as out:
+        with client(trust=ServiceTrust(authority.ca_file, cert_file=mine)) as out:
             assert out.request("GET", url_of(server, "https")).status == 200
-        with client(trust=Trust(authority.ca_file)) as out, pytest.raises(ServiceError):
+        with client(trust=ServiceTrust(authority.ca_file)) as out, pytest.raises(ServiceError):
             out.request("GET", url_of(server, "https"))
 
 
 def test_plain_http_where_tls_was_expected_says_so(authority):
-    with running_server(echo) as server, client(trust=Trust(authority.ca_file)) as out:
+    with running_server(echo) as server, client(trust=ServiceTrust(authority.ca_file)) as out:
         with pytest.raises(ServiceUnreachable, match="no TLS session"):
             out.request("GET", url_of(server, "https"))
 
@@ -168,7 +168,7 @@ def test_plain_http_where_tls_was_expected_says_so(authority):
 @pytest.mark.parametrize("name", ["ca_file", "cert_file"])
 def test_files_that_cannot_be_used_are_named_at_once(name, tmp_path):
     with pytest.raises(ValueError, match="nothing.pem: cannot be used for TLS: No such file"):
-        Outgoing(trust=Trust(**{name: str(tmp_path / "nothing.pem")}))
+        ServiceClient(trust=ServiceTrust(**{name: str(tmp_path / "nothing.pem")}))
 
 
 @pytest.mark.parametrize("url", ["not a url", "ftp://h/", "http://user:secret@h/"])
@@ -204,7 +204,7 @@ def test_silence_is_an_error_after_the_deadline(said):
         peer.read()
 
     with scripted_server(play) as server, client(timeout_s=0.2) as out:
-        with pytest.raises(ServiceSilent, match=r"within 0\.\d+ s"):
+        with pytest.raises(ServiceTimedOut, match=r"within 0\.\d+ s"):
             out.request("GET", url_of(server), deadline_s=60)
 
 
@@ -223,7 +223,7 @@ def test_an_answer_that_drips_is_cut_off_by_the_deadline_of_the_whole():
 
 def test_a_server_that_never_shakes_hands_is_given_up(authority):
     with scripted_server(lambda peer, index: peer.read_to_end()) as server:
-        with client(trust=Trust(authority.ca_file), connect_timeout_s=0.2) as out:
+        with client(trust=ServiceTrust(authority.ca_file), connect_timeout_s=0.2) as out:
             with pytest.raises(ServiceUnreachable, match=r"within 0\.\d+ s"):
                 out.request("GET", url_of(server, "https"))
 
@@ -234,10 +234,10 @@ def test_a_server_that_never_shakes_hands_is_given_up(authority):
         (b"", ServiceBroken),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc", ServiceBroken),
         (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n", ServiceBroken),
-        (b"220 mail.example ESMTP\r\n\r\n", BadAnswer),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\nContent-Length: 8\r\n\r\nabc", BadAnswer),
-        (b"HTTP/1.1 100 Continue\r\n\r\n" * 20, BadAnswer),
-        (b"HTTP/1.1 200 OK\r\nX: " + b"y" * 300_000 + b"\r\n\r\n", BadAnswer),
+        (b"220 mail.example ESMTP\r\n\r\n", BadServiceResponse),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\nContent-Length: 8\r\n\r\nabc", BadServiceResponse),
+        (b"HTTP/1.1 100 Continue\r\n\r\n" * 20, BadServiceResponse),
+        (b"HTTP/1.1 200 OK\r\nX: " + b"y" * 300_000 + b"\r\n\r\n", BadServiceResponse),
     ],
     ids=["nothing", "cut", "cut chunks", "no http", "two lengths", "interims", "huge head"],
 )
@@ -256,7 +256,7 @@ def test_an_answer_over_the_limit_is_refused():
         return [b"x" * 1001]
 
     with running_server(app) as server, client() as out:
-        with pytest.raises(BadAnswer, match="over 1000 bytes"):
+        with pytest.raises(BadServiceResponse, match="over 1000 bytes"):
             out.request("GET", url_of(server), limit_bytes=1000)
         assert len(out.request("GET", url_of(server), limit_bytes=1001).body) == 1001
 
@@ -272,7 +272,7 @@ def test_an_unframed_body_cut_off_under_tls_is_no_whole_body(here, authority):
         retry(lambda: secure.send(b"HTTP/1.0 200 OK\r\n\r\nhalf of it"), secure)
         socket.socket.close(secure)
 
-    with scripted_server(play) as server, client(trust=Trust(authority.ca_file)) as out:
+    with scripted_server(play) as server, client(trust=ServiceTrust(authority.ca_file)) as out:
         with pytest.raises(ServiceBroken):
             out.request("GET", url_of(server, "https"))
 
@@ -435,7 +435,7 @@ def test_a_forward_proxy_is_asked_for_a_tunnel_for_https(here, authority):
     with (
         running_server(echo, tls=here) as server,
         scripted_server(forward_proxy(asked)) as proxy,
-        client(trust=Trust(authority.ca_file), proxy=proxy_address(f"http://127.0.0.1:{proxy.port}")) as out,
+        client(trust=ServiceTrust(authority.ca_file), proxy=proxy_address(f"http://127.0.0.1:{proxy.port}")) as out,
     ):
         assert out.request("PUT", url_of(server, "https"), (), b"abc").body == b"abc"
     assert asked == [f"CONNECT 127.0.0.1:{server.port} HTTP/1.1"]

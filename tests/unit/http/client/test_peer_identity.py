@@ -9,7 +9,7 @@ import pytest
 
 from objstore.core.hashing import HashSecrets
 from objstore.http.client.errors import PeerTimedOut, WrongServer
-from objstore.http.client.peer_identity import RECHECK_S, ClusterIdentity, Peer, ProbeResponse
+from objstore.http.client.peer_identity import RECHECK_S, ClusterIdentity, PeerVerifier, ProbeResponse
 from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.identity import CLUSTER, REFUSED, cluster_id
 
@@ -46,7 +46,7 @@ def identity(tmp_path):
 
 
 def peer_of(identity, server):
-    return Peer(identity, ("10.0.0.2", 6200), lambda timeout_s: server.send, lambda: server.now_s)
+    return PeerVerifier(identity, ("10.0.0.2", 6200), lambda timeout_s: server.send, lambda: server.now_s)
 
 
 def test_the_cluster_id_is_the_same_in_every_release_and_depends_on_both_secrets():

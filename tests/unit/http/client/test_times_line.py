@@ -6,8 +6,8 @@ import pytest
 
 from objstore.http.client import times_line
 from objstore.http.client.api import ConnectionPool, PeerTimedOut
-from objstore.peers.exchange import BackendRequest, Caller, wait_for_some
-from objstore.ring.model import Node
+from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_some
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from tests.support.http import wait_until
 from tests.support.http_script import scripted_server
@@ -33,8 +33,8 @@ def asked(play, *, is_refused=False):
 
     pool = ConnectionPool()
     with scripted_server(serve) as server:
-        node = Node(make_device(0, ip=server.host, port=server.port, device="sda"))
-        caller = Caller(pool, 5, 5)
+        node = ReplicaLocation(make_device(0, ip=server.host, port=server.port, device="sda"))
+        caller = BackendCaller(pool, 5, 5)
 
         def ask(name="o"):
             headers = [("Host", "localhost"), ("X-Backend-Storage-Policy-Index", "2")]

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineAnswers, LineError, LineScanner
+from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineResponder, LineScanner
 from objstore.http.server.listener import ServerLimits
 from objstore.http.wsgi.response import Response, plain
 from tests.support.http import running_server
@@ -52,7 +52,7 @@ def test_a_line_may_be_as_long_as_is_said():
 def shouting(environ, start_response):
     if environ.get("HTTP_UPGRADE") != "shouts":
         return plain(200, "said")(environ, start_response)
-    return Response(101, {"upgrade": "shouts"}, LineAnswers(str.upper))(environ, start_response)
+    return Response(101, {"upgrade": "shouts"}, LineResponder(str.upper))(environ, start_response)
 
 
 def changed_over(client):

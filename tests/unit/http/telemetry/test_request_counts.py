@@ -6,14 +6,14 @@ import pytest
 
 from objstore.http.telemetry import request_counts
 from objstore.http.telemetry.request_counts import GAUGE_INTERVAL_S, METHODS, WIDTH, RequestCounts
-from objstore.http.wsgi.environ import Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome
 from objstore.runtime.shared_memory.rows import SharedRows
 from tests.promises import kept
 from tests.support.clock import SimClock
 
 
 def outcome(status=200, received=0, sent=0, elapsed_s=0.3, first_byte_s=0.002, is_complete=True):
-    return Outcome(status, received, sent, elapsed_s, first_byte_s, is_complete)
+    return ExchangeOutcome(status, received, sent, elapsed_s, first_byte_s, is_complete)
 
 
 def shown(counts):

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.http.telemetry.request_counts import BOUNDS_S, WIDTH, RequestCounts
 from objstore.http.telemetry.request_history import MINUTES, RequestHistory, read
-from objstore.http.wsgi.environ import Outcome
+from objstore.http.wsgi.environ import ExchangeOutcome
 from objstore.runtime.shared_memory.rows import SharedRows
 
 NOON_S = 1_800_000_000.0 // 60 * 60
@@ -20,7 +20,7 @@ class Workers:
         self.histories = [RequestHistory(path, counts, lambda: self.now_s) for counts in self.counts]
 
     def serve(self, worker=0, *, status=200, received=0, sent=0, elapsed_s=0.3):
-        self.counts[worker].observe("GET", "swift", Outcome(status, received, sent, elapsed_s, 0.001, True))
+        self.counts[worker].observe("GET", "swift", ExchangeOutcome(status, received, sent, elapsed_s, 0.001, True))
         self.counts[worker].count()
 
     def pass_minutes(self, minutes=1):

@@ -8,7 +8,7 @@ import zlib
 
 import pytest
 
-from objstore.middleware.bulk.decompress import Gunzip, Unpacked, bunzip
+from objstore.middleware.bulk.decompress import DecompressingReader, Gunzip, bunzip
 from objstore.runtime import green
 
 TEXT = b"".join(b"%d " % number for number in range(20_000))
@@ -18,7 +18,7 @@ PACKERS = pytest.mark.parametrize(
 
 
 def read(packed, part, size=1000):
-    unpacked = Unpacked(io.BytesIO(packed), part)
+    unpacked = DecompressingReader(io.BytesIO(packed), part)
     pieces = list(iter(lambda: unpacked.read(size), b""))
     assert all(len(piece) == size for piece in pieces[:-1])
     return b"".join(pieces)
@@ -57,7 +57,7 @@ def test_what_expands_a_thousandfold_is_never_held_as_a_whole(pack, part):
     packed = pack(bytes(16 << 20))
     tracemalloc.start()
     try:
-        unpacked = Unpacked(io.BytesIO(packed), part)
+        unpacked = DecompressingReader(io.BytesIO(packed), part)
         size = sum(len(piece) for piece in iter(lambda: unpacked.read(10_000), b""))
         peak = tracemalloc.get_traced_memory()[1]
     finally:
@@ -67,7 +67,7 @@ def test_what_expands_a_thousandfold_is_never_held_as_a_whole(pack, part):
 
 @PACKERS
 def test_others_have_their_turn_meanwhile(pack, part):
-    unpacked, turns = Unpacked(io.BytesIO(pack(bytes(4 << 20))), part), []
+    unpacked, turns = DecompressingReader(io.BytesIO(pack(bytes(4 << 20))), part), []
 
     def other():
         while True:

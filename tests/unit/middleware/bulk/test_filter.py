@@ -14,7 +14,7 @@ from objstore.http.wsgi.environ import AUTHORIZE_OVERRIDE, BEGAN_S
 from objstore.http.wsgi.response import Response
 from objstore.middleware.bulk.archive import ArchiveError, members
 from objstore.middleware.bulk.filter import Bulk, BulkSettings
-from objstore.middleware.bulk.report import Report
+from objstore.middleware.bulk.report import BulkReport
 from tests.support.clock import SimClock
 from tests.support.pipeline import send
 from tests.support.wsgi import MemoryBody
@@ -222,7 +222,7 @@ def test_text_and_xml():
 
 
 def test_every_name_of_an_xml_report_is_escaped():
-    report = Report("delete")
+    report = BulkReport("delete")
     report.errors.append(("a<b", "400 <x>"))
     assert b"<name>a&lt;b</name><status>400 &lt;x&gt;</status>" in report.render("application/xml")
 

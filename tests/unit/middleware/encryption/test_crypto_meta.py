@@ -5,7 +5,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.middleware.encryption.crypto_meta import CryptoMeta, KeyId, Sealed, Undecipherable, WrappedKey, split
+from objstore.middleware.encryption.crypto_meta import (
+    CryptoMeta,
+    DecryptionError,
+    EncryptedValue,
+    KeyId,
+    WrappedKey,
+    split,
+)
 
 IV = bytes(range(16))
 IVS = st.binary(min_size=16, max_size=16)
@@ -26,11 +33,11 @@ def test_it_is_written_as_a_form_field(meta):
 
 @given(st.text())
 def test_no_text_is_more_than_undecipherable(text):
-    for load in (CryptoMeta.load, Sealed.load, split):
+    for load in (CryptoMeta.load, EncryptedValue.load, split):
         try:
             load(text)
             load(text + "; swift_meta=" + text)
-        except Undecipherable:
+        except DecryptionError:
             pass
 
 
@@ -59,12 +66,12 @@ BAD = {
 
 @pytest.mark.parametrize("text", BAD.values(), ids=BAD)
 def test_what_is_not_crypto_metadata_is_undecipherable(text):
-    with pytest.raises(Undecipherable):
+    with pytest.raises(DecryptionError):
         CryptoMeta.load(quote_plus(text))
 
 
 def test_a_sealed_value_may_stand_among_other_parameters():
-    sealed = Sealed.of(bytes(32), b"plain", KeyId("2", "/a/c/o"))
+    sealed = EncryptedValue.of(bytes(32), b"plain", KeyId("2", "/a/c/o"))
     first, _, meta = sealed.dump().partition("; ")
     for text in (sealed.dump(), f"{first}; slo_etag=x; {meta}", f"{first}; {meta}; slo_etag=x"):
         found, others = split(text)

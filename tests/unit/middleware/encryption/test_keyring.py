@@ -4,7 +4,7 @@ import hmac
 import pytest
 
 from objstore.core.names import ClientPath, wsgi_of
-from objstore.middleware.encryption.crypto_meta import KeyId, Undecipherable
+from objstore.middleware.encryption.crypto_meta import DecryptionError, KeyId
 from objstore.middleware.encryption.keyring import Keyring
 
 SECRET, OTHER = b"s" * 32, b"o" * 32
@@ -65,7 +65,7 @@ def test_conditions_ask_for_the_fault_of_version_1_too():
     "key_id", [KeyId("2", "/a/c/o", "gone"), KeyId("4", "/a/c/o"), KeyId("3", "/a/c/\ud800")], ids=str
 )
 def test_a_key_that_is_not_there_is_undecipherable(key_id):
-    with pytest.raises(Undecipherable):
+    with pytest.raises(DecryptionError):
         RING.object_key(key_id)
 
 

@@ -127,7 +127,7 @@ def test_bytes_that_are_no_ttlv_are_that_and_nothing_else(data):
         item = ttlv.parse(data)
         list(item.items())
         item.find(1, 2)
-    except ttlv.NotTtlv as error:
+    except ttlv.InvalidTtlv as error:
         assert len(data) < 4 or data.hex() not in str(error)
 
 

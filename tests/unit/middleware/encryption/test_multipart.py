@@ -3,9 +3,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.core.http import ranges
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.middleware.encryption.crypto import KeyStream
-from objstore.middleware.encryption.crypto_meta import Undecipherable
+from objstore.middleware.encryption.crypto_meta import DecryptionError
 from objstore.middleware.encryption.multipart import HEAD_BYTES_MAX, MultipartStream, boundary_of
 
 KEY, IV = bytes(range(32)), bytes(16)
@@ -24,7 +24,7 @@ def framed(body, spans):
 
 SPANS = st.lists(
     st.tuples(st.integers(0, len(PLAIN) - 1), st.integers(1, 100)).map(
-        lambda pair: Span(pair[0], min(sum(pair), len(PLAIN)))
+        lambda pair: ByteSpan(pair[0], min(sum(pair), len(PLAIN)))
     ),
     min_size=2,
     max_size=6,
@@ -54,7 +54,7 @@ def test_parts_are_decrypted_wherever_the_body_is_cut(spans, sizes):
     ids=["no range", "another boundary", "an empty range", "a long head", "a longer head"],
 )
 def test_what_is_not_framed_goes_no_further(body):
-    with pytest.raises(Undecipherable):
+    with pytest.raises(DecryptionError):
         MultipartStream("x", stream_at).update(body)
 
 

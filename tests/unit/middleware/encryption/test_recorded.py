@@ -8,7 +8,7 @@ import pytest
 
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput
-from objstore.middleware.encryption.crypto_meta import CryptoMeta, Sealed
+from objstore.middleware.encryption.crypto_meta import CryptoMeta, EncryptedValue
 from tests.support.encryption import body_of, encrypting, footers_of, headers_of, recorded
 from tests.support.pipeline import RecordingApp, send
 
@@ -45,7 +45,7 @@ TEXTS = texts()
 @pytest.mark.parametrize("name, value", TEXTS.values(), ids=TEXTS)
 def test_recorded_texts_are_dumped_as_they_were_loaded(name, value):
     if "swift_meta=" in value:
-        assert Sealed.load(value).dump() == value
+        assert EncryptedValue.load(value).dump() == value
     elif value.startswith("%7B"):
         assert CryptoMeta.load(value).dump() == value
 

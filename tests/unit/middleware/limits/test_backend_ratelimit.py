@@ -9,7 +9,7 @@ from objstore.middleware.limits.backend_ratelimit import (
     FILE_NAME,
     BackendRatelimit,
     BackendRatelimitSettings,
-    Clocks,
+    DriveRateLimiter,
     filter_factory,
     load_rates,
 )
@@ -88,7 +88,7 @@ def test_rates_follow_their_file_and_survive_a_bad_one(tmp_path):
 
 
 def test_many_devices_take_no_more_memory():
-    clocks = Clocks({"": 1000.0}, 0)
+    clocks = DriveRateLimiter({"": 1000.0}, 0)
     for number in range(20_000):
         assert clocks.admits(f"d{number}", "GET", float(number))
     assert len(clocks._due_s) < 5000

@@ -7,8 +7,8 @@ import os
 import pytest
 
 from objstore import __version__
-from objstore.middleware.monitoring.node_metrics import DEFINITIONS, NodeMetrics, Storage
-from objstore.middleware.monitoring.recon_drives import Disks
+from objstore.middleware.monitoring.node_metrics import DEFINITIONS, NodeMetrics, StorageMetricSources
+from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import save
 from tests.support.certificates import make_authority
 from tests.support.rings import make_ring
@@ -34,7 +34,11 @@ def shown(metrics):
 
 
 def storage(node, kind="object"):
-    return shown(NodeMetrics(node / "swift", None, Storage(kind, node / "cache", Disks(node / "devices", False))))
+    return shown(
+        NodeMetrics(
+            node / "swift", None, StorageMetricSources(kind, node / "cache", ReconDrives(node / "devices", False))
+        )
+    )
 
 
 def test_rings_and_the_release(node):
@@ -69,7 +73,9 @@ def test_drives(node):
 
 
 def test_a_drive_that_is_not_mounted_has_no_size(node):
-    metrics = NodeMetrics(node / "swift", None, Storage("object", node / "cache", Disks(node / "devices", True)))
+    metrics = NodeMetrics(
+        node / "swift", None, StorageMetricSources("object", node / "cache", ReconDrives(node / "devices", True))
+    )
     found = shown(metrics)
     assert found["objstore_drive_mounted"] == {("sdb1",): 0, ("sdb2",): 0}
     assert found["objstore_drive_size_bytes"] == found["objstore_drive_errors"] == {}

@@ -9,7 +9,7 @@ from objstore.config.errors import ConfigError
 from objstore.http.wsgi.environ import SOURCE, TRANSACTION_ID
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import call, child_environ
-from objstore.middleware.monitoring.access_line import LOG_INFO, Disclosure, LineTemplate
+from objstore.middleware.monitoring.access_line import LOG_INFO, LineTemplate, RedactionPolicy
 from objstore.middleware.monitoring.proxy_logging import ProxyLogging, ProxyLoggingSettings, filter_factory
 from tests.support.pipeline import RecordingApp, finish, make_environ, send
 
@@ -176,7 +176,7 @@ def test_anonymized_fields(log):
 )
 def test_a_bad_template_is_a_problem_of_the_configuration(template):
     with pytest.raises(ValueError):
-        LineTemplate(template, Disclosure())
+        LineTemplate(template, RedactionPolicy())
     with pytest.raises(ConfigError):
         filter_factory({}, log_msg_template=template)
 

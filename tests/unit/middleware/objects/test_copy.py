@@ -9,7 +9,7 @@ from objstore.core.http.headers import header_name
 from objstore.core.limits import Limits
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
-from objstore.middleware.objects.copy import Copy
+from objstore.middleware.objects.copy import CopyFilter
 from tests.support.pipeline import make_environ, send
 
 MD5 = "5d41402abc4b2a76b9719d911017c592"
@@ -51,7 +51,7 @@ class Store:
 
 def copy(store, headers, path="/v1/a/c/o", method="COPY", **options):
     limit = options.pop("max_file_size", 1000)
-    return send(Copy(store, Limits(max_file_size=limit)), method, path, headers=headers, **options)
+    return send(CopyFilter(store, Limits(max_file_size=limit)), method, path, headers=headers, **options)
 
 
 def test_copy_reads_the_source_and_puts_the_target():
@@ -308,7 +308,7 @@ def test_a_source_that_ends_early_fails_the_put():
 def test_cve_2026_71191_a_signed_request_is_authorized_for_its_own_path_only(method, header, source_has, target_has):
     """A temporary URL lets one PUT through: it does not let it read whatever X-Copy-From names."""
     store = Store()
-    app = Copy(store, Limits())
+    app = CopyFilter(store, Limits())
     environ = make_environ(method, "/v1/a/c/o", headers={header: "x/y"}, **{keys.AUTHORIZE_OVERRIDE: True})
     send_environ(app, environ)
     assert (keys.AUTHORIZE_OVERRIDE in store.gets[0], keys.AUTHORIZE_OVERRIDE in store.puts[0]) == (
@@ -338,7 +338,7 @@ def test_both_sides_are_authorized_with_the_same_identity():
     environ = make_environ(
         "COPY", "/v1/a/c/o", headers={"Destination": "x/y"}, **{keys.AUTHORIZE: "service", keys.REMOTE_USER: "a,a:b"}
     )
-    send_environ(Copy(store, Limits()), environ)
+    send_environ(CopyFilter(store, Limits()), environ)
     for request in (store.gets[0], store.puts[0]):
         assert (request[keys.AUTHORIZE], request[keys.REMOTE_USER]) == ("service", "a,a:b")
         assert keys.OWNER not in request

@@ -12,7 +12,7 @@ from objstore.core.sync_realms import Realms, SignedMessage, SyncAuth, signature
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import INFO
-from objstore.middleware.signed.container_sync import ContainerSync, ContainerSyncSettings, filter_factory
+from objstore.middleware.signed.container_sync import ContainerSyncFilter, ContainerSyncFilterSettings, filter_factory
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import RecordingApp, send
 
@@ -28,9 +28,9 @@ def realms(tmp_path):
 
 
 def go(realms, method="PUT", path=PATH, headers=None, **conf):
-    settings, problems = ContainerSyncSettings.from_pairs(conf)
+    settings, problems = ContainerSyncFilterSettings.from_pairs(conf)
     assert not problems
-    app = ContainerSync(RecordingApp(), settings, lambda: realms)
+    app = ContainerSyncFilter(RecordingApp(), settings, lambda: realms)
     return send(app, method, path, headers=headers or {}, **{INFO: INFOS})
 
 
@@ -134,7 +134,7 @@ def test_info_shows_which_cluster_this_is(tmp_path):
 
 @pytest.mark.parametrize("value", ["r", "//r", "//r/c/d"])
 def test_a_current_cluster_that_is_none(value):
-    assert ContainerSyncSettings.from_pairs({"current": value})[1]
+    assert ContainerSyncFilterSettings.from_pairs({"current": value})[1]
 
 
 def by_key(realms, hosts="127.0.0.1", method="PUT", path=PATH, **headers):

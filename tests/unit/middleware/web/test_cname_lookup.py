@@ -13,7 +13,7 @@ from objstore.http.wsgi.environ import CACHE, CLIENT_HOST
 from objstore.middleware.pipeline import problems
 from objstore.middleware.web.cname_lookup import CnameLookup, CnameLookupSettings
 from objstore.runtime import green
-from objstore.runtime.net.dns_query import Alias, CannotAsk, alias_of
+from objstore.runtime.net.dns_query import Alias, DnsQueryFailed, alias_of
 from tests.support.pipeline import RecordingApp, send
 
 ALIASES = {
@@ -41,7 +41,7 @@ class World:
     def lookup(self, name):
         self.asked.append(name)
         if name == "dark.example":
-            raise CannotAsk("nobody")
+            raise DnsQueryFailed("nobody")
         return Alias(ALIASES.get(name, ""), 300 if name in ALIASES else 0)
 
     def send(self, host, **more):
@@ -212,14 +212,14 @@ def test_the_next_name_server_is_asked_when_one_cannot_say(name_server):
     lame = name_server(lambda question: reply_of(question, code=dns.rcode.SERVFAIL))
     cut = name_server(lambda question: reply_of(question, flags=dns.flags.TC))
     good = name_server(lambda question: reply_of(question, CNAME))
-    with pytest.raises(CannotAsk, match="no response"):
+    with pytest.raises(DnsQueryFailed, match="no response"):
         alias_of("www.example", [silent], 0.05)
     assert alias_of("www.example", [lame, cut, good], 20).name == "c.a.example.com"
-    with pytest.raises(CannotAsk, match="SERVFAIL"):
+    with pytest.raises(DnsQueryFailed, match="SERVFAIL"):
         alias_of("www.example", [lame, cut], 20)
 
 
 @pytest.mark.parametrize("name", ["x" * 64 + ".example", "a..b", "." * 3])
 def test_what_can_be_no_name_is_not_asked_about(name):
-    with pytest.raises(CannotAsk):
+    with pytest.raises(DnsQueryFailed):
         alias_of(name, [], 1)

@@ -7,7 +7,7 @@ import pytest
 from objstore.core.info import ContainerInfo
 from objstore.http.wsgi.environ import CLIENT_HOST, INFO, REMOTE_USER, SOURCE, TEMP_URL_PREFIX
 from objstore.http.wsgi.response import Response
-from objstore.middleware.web.directory_page import Directory, Web, human_size, render
+from objstore.middleware.web.directory_page import DirectoryPage, SiteConfig, human_size, render
 from objstore.middleware.web.staticweb import Staticweb, StaticwebSettings
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import send
@@ -234,9 +234,9 @@ def test_the_links_of_a_signed_listing_are_signed():
 
 
 def test_cve_2016_9579_nothing_of_a_listing_is_markup():
-    web = Web(css='"><script>', label="<script>", has_listings=True)
+    web = SiteConfig(css='"><script>', label="<script>", has_listings=True)
     rows = [{"subdir": "p/<script>/"}, {"name": 'p/"onx=', "bytes": 1}, {"name": "p/javascript:alert(1)", "bytes": 1}]
-    text = render(web, Directory("<script>", "p/", 'a="b'), rows)
+    text = render(web, DirectoryPage("<script>", "p/", 'a="b'), rows)
     assert "<script>" not in text and '"onx' not in text and 'href="javascript' not in text
     assert 'href="./javascript%3Aalert%281%29?a=&quot;b"' in text
 
@@ -250,7 +250,7 @@ def test_cve_2016_9579_nothing_of_a_listing_is_markup():
     ],
 )
 def test_style_sheets_are_found_from_every_directory(css, href):
-    assert f'href="{href}"' in render(Web(css=css), Directory("t", "docs/"), [])
+    assert f'href="{href}"' in render(SiteConfig(css=css), DirectoryPage("t", "docs/"), [])
 
 
 @pytest.mark.parametrize(
@@ -266,7 +266,7 @@ def test_style_sheets_are_found_from_every_directory(css, href):
     ],
 )
 def test_a_style_sheet_stands_as_it_was_given_but_is_no_scheme(css, href):
-    assert f' href="{href}">' in render(Web(css=css), Directory("t", ""), [])
+    assert f' href="{href}">' in render(SiteConfig(css=css), DirectoryPage("t", ""), [])
 
 
 @pytest.mark.parametrize(("page_rows", "has_more"), [(3, True), (4, False)])
@@ -276,7 +276,7 @@ def test_a_page_is_full_at_the_clusters_own_limit(page_rows, has_more):
 
 
 def test_a_full_page_has_a_next_one():
-    assert 'href="?marker=a%2Fb&amp;q=1"' in render(Web(), Directory("t", "a/", "q=1", "a/b"), [])
+    assert 'href="?marker=a%2Fb&amp;q=1"' in render(SiteConfig(), DirectoryPage("t", "a/", "q=1", "a/b"), [])
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from base64 import b64encode
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, Scope
+from objstore.daemon.pass_ import EVERYTHING, PassScope
 from objstore.object.passes.audit.settings import ObjectAuditorSettings
 from objstore.runtime.checksum import hasher
 from objstore.runtime.disk.fs import Fs
@@ -299,7 +299,7 @@ class TestResuming:
     def test_a_partial_audit_keeps_no_place(self, tmp_path, clock, engine):
         put(engine, make_address(partition="5"))
         put(engine, make_address(partition="6"))
-        counts, _ = audit(make_auditor(tmp_path, clock), Scope(partitions=frozenset({6})))
+        counts, _ = audit(make_auditor(tmp_path, clock), PassScope(partitions=frozenset({6})))
         assert counts["passes"] == 1
         assert not self.state(tmp_path).exists()
 
@@ -336,8 +336,8 @@ class TestHouseKeeping:
         put(engine, make_address(policy_index=0))
         put(engine, make_address(policy_index=1))
         auditor = make_auditor(tmp_path, clock)
-        assert {job.policy_index for job in auditor.jobs(Scope(policies=frozenset({1})))} == {1}
-        assert list(auditor.jobs(Scope(devices=frozenset({"sdb"})))) == []
+        assert {job.policy_index for job in auditor.jobs(PassScope(policies=frozenset({1})))} == {1}
+        assert list(auditor.jobs(PassScope(devices=frozenset({"sdb"})))) == []
 
 
 class TestPace:

@@ -15,7 +15,7 @@ from objstore.daemon.pass_ import EVERYTHING, PassReport
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.response import Response
 from objstore.object.app import app_factory as object_factory
-from objstore.object.passes.expire.batch import TogetherExpirer
+from objstore.object.passes.expire.batch import BatchExpirer
 from objstore.object.passes.expire.daemon import ObjectExpirer
 from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.batch_client import BatchClient
@@ -54,7 +54,7 @@ class Expiry:
         client = InternalClient(app or self.proxy.app, "expirer under test")
         rows = queue or QueueRows(direct_client(), lambda: self.container_ring, self.secrets)
         rings = {0: load(self.nodes.directory / "object.ring.gz"), 2: load(self.nodes.directory / "object-2.ring.gz")}
-        together = TogetherExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0)
+        together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0)
         return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lambda: lead_s)
 
     def run(self, expirer=None, **settings):

@@ -5,13 +5,13 @@ from typing import ClassVar
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, PassReport, Scope
-from objstore.object.passes.replicate.transfer import Small
-from objstore.replication.objects.rsync import Pushed, RsyncPush
+from objstore.daemon.pass_ import EVERYTHING, PassReport, PassScope
+from objstore.object.passes.replicate.transfer import SmallTransferLimits
+from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import abandoned, boot_id, make_mark
+from objstore.storage.files.outbox.intent_markers import abandoned, boot_id, create_marker
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 
@@ -114,7 +114,7 @@ def test_a_handoff_whose_row_was_not_told_stays_until_it_is(nodes, copies):
     handoff = copies.handoff(NAME)
     layout = DeviceLayout(str(nodes.device_root(handoff) / f"sd{handoff}"))
     copies.put(handoff, NAME)
-    make_mark(Fs(), layout, 0, boot_id()).abandon()
+    create_marker(Fs(), layout, 0, boot_id()).abandon()
     assert run_pass(make_replicator(nodes, handoff))["remove"] == 0
     assert copies.names(handoff, NAME)
     for mark in abandoned(Fs(), layout, boot_id()):
@@ -247,9 +247,9 @@ def test_a_growing_ring_moves_nothing(nodes, copies):
 @pytest.mark.parametrize(
     "scope, expected",
     [
-        (Scope(devices=frozenset({"other"})), 0),
-        (Scope(policies=frozenset({2})), 0),
-        (Scope(partitions=frozenset({99})), 0),
+        (PassScope(devices=frozenset({"other"})), 0),
+        (PassScope(policies=frozenset({2})), 0),
+        (PassScope(partitions=frozenset({99})), 0),
         (EVERYTHING, 1),
     ],
 )
@@ -267,7 +267,7 @@ def test_a_whole_pass_reports_itself_to_recon(nodes, copies):
     assert found["object_replication_last"] == 1120.0 and found["replication_time"] == 2.0
     none = dict.fromkeys(("attempted", "hashmatch", "remove", "rsync", "suffix_sync"), 0)
     assert found["replication_stats"] == {**none, "success": 2, "failure": 1, "start": 1000.0}
-    run_pass(replicator, Scope(devices=frozenset({"sd0"})))
+    run_pass(replicator, PassScope(devices=frozenset({"sd0"})))
     assert replicator.finished(report) == {}
 
 
@@ -295,7 +295,7 @@ class CountingPush(RsyncPush):
     """rsync that says that nobody serves a module, so that everything travels in-band after all."""
 
     asked: ClassVar[list[str]] = []
-    answer: ClassVar[Pushed] = Pushed(failure="nobody there", has_no_daemon=True)
+    answer: ClassVar[RsyncResult] = RsyncResult(failure="nobody there", has_no_daemon=True)
 
     def run(self, command, partition_path, cancelled):
         self.asked.append(partition_path)
@@ -303,14 +303,14 @@ class CountingPush(RsyncPush):
 
 
 class BusyPush(CountingPush):
-    answer = Pushed(failure="max connections", is_busy=True)
+    answer = RsyncResult(failure="max connections", is_busy=True)
 
 
 SIZES = {
-    "one small object": (1, Small(), 0),
-    "more objects than are small": (3, Small(objects=2), 1),
-    "more bytes than are small": (1, Small(bytes=4), 1),
-    "just as much": (1, Small(bytes=5, objects=1), 0),
+    "one small object": (1, SmallTransferLimits(), 0),
+    "more objects than are small": (3, SmallTransferLimits(objects=2), 1),
+    "more bytes than are small": (1, SmallTransferLimits(bytes=4), 1),
+    "just as much": (1, SmallTransferLimits(bytes=5, objects=1), 0),
 }
 
 
@@ -340,7 +340,7 @@ def test_a_busy_rsync_is_no_failure_and_is_tried_again_in_the_same_pass(nodes, c
     copies.put(start, other)
     CountingPush.asked.clear()
     replicator = make_replicator(nodes, start, rsync=BusyPush("{ip}::object"))
-    replicator.deliverer.small = Small(0, 0)
+    replicator.deliverer.small = SmallTransferLimits(0, 0)
     counts = run_pass(replicator)
     assert not counts.get("failures"), counts
     assert len(CountingPush.asked) == 4, "each of two primaries, for each partition"

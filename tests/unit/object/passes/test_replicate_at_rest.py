@@ -8,7 +8,7 @@ from array import array
 import pytest
 
 from objstore.daemon.pass_ import PassReport
-from objstore.object.passes.local_rings import RingBook
+from objstore.object.passes.local_rings import ObjectRings
 from objstore.peers.failure import NodeFailure
 from objstore.replication.objects import digest_exchange
 from objstore.ring.formats.ring_file import save
@@ -16,7 +16,7 @@ from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import change_tokens
 from objstore.wire.replication import summaries
-from objstore.wire.replication.change_tokens import CONTENT_TYPE, STAMP
+from objstore.wire.replication.change_tokens import CHANGE_TOKEN, CONTENT_TYPE
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 
@@ -27,7 +27,7 @@ NAMES = [f"/AUTH_r/c/{number}" for number in range(40)]
 @pytest.fixture(autouse=True)
 def settled(monkeypatch):
     """Each test would have to wait for a second after every change."""
-    monkeypatch.setattr(change_tokens, "SETTLED_S", 0.0)
+    monkeypatch.setattr(change_tokens, "STABLE_AFTER_S", 0.0)
 
 
 @pytest.fixture
@@ -75,7 +75,7 @@ def put_everywhere(copies):
 
 def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(monkeypatch, nodes, copies, replicators):
     monkeypatch.setattr(
-        digest_exchange, "PATIENCE_S", 60.0
+        digest_exchange, "TIME_BUDGET_S", 60.0
     )  # On a busy machine the last partitions would be asked about alone.
     put_everywhere(copies)
     for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing them has changed their stamps once more.
@@ -87,7 +87,7 @@ def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(monkeypa
 
 @pytest.mark.parametrize("patience_s", [60.0, -1.0], ids=["in time", "slow disks"])
 def test_of_many_that_have_changed_the_one_that_differs_is_mended(monkeypatch, nodes, copies, replicators, patience_s):
-    monkeypatch.setattr(digest_exchange, "PATIENCE_S", patience_s)
+    monkeypatch.setattr(digest_exchange, "TIME_BUDGET_S", patience_s)
     put_everywhere(copies)
     first, *others = copies.primaries(NAME)
     copies.put(first, NAME, b"newer", RECENT + 5)
@@ -121,7 +121,7 @@ def test_a_server_that_knows_no_stamps_is_asked_about_every_partition(nodes, cop
     app = nodes._services[old, "object"].server.app
 
     def without_stamps(environ, start_response):
-        environ.pop(f"HTTP_{STAMP.upper().replace('-', '_')}", None)
+        environ.pop(f"HTTP_{CHANGE_TOKEN.upper().replace('-', '_')}", None)
         environ.pop("CONTENT_TYPE", None)
         return app(environ, start_response)
 
@@ -194,7 +194,7 @@ def test_what_belongs_elsewhere_by_another_ring_goes_there_however_equal_it_was(
     for row in rows:
         row[partition] = taker if row[partition] == leaver else row[partition]
     save(Ring(ring.header, rows, ring.devices), nodes.directory / "object.ring.gz")
-    replicators[leaver].rings = RingBook(nodes.directory, copies.cluster.policies)
+    replicators[leaver].rings = ObjectRings(nodes.directory, copies.cluster.policies)
     run_pass(replicators[leaver])
     assert (copies.names(leaver, NAME), copies.names(taker, NAME)) == ([], [f"{RECENT:.5f}.data"])
 

@@ -7,11 +7,11 @@ import pytest
 
 from objstore.core.policy import Policies, Policy
 from objstore.object.passes.update.daemon import ObjectUpdater
-from objstore.peers.container_rows import Answer
+from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import MARGIN_NS, boot_id, make_mark
+from objstore.storage.files.outbox.intent_markers import MARGIN_NS, boot_id, create_marker
 from objstore.storage.files.outbox.pending import DeferredUpdate, decode
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, put, ts
@@ -30,7 +30,7 @@ class Refusing:
         return False
 
     def send(self, node, partition, op, path, headers):
-        return Answer(503)
+        return RowResponse(503)
 
 
 class Place:
@@ -40,7 +40,7 @@ class Place:
         self.layout = DeviceLayout(str(root / "sda"))
 
     def mark(self, since_ns, is_idle=False, boot=None):
-        mark = make_mark(Fs(), self.layout, since_ns, boot or boot_id())
+        mark = create_marker(Fs(), self.layout, since_ns, boot or boot_id())
         mark.set(since_ns, is_idle)
         return mark
 

@@ -6,9 +6,9 @@ import os
 import pytest
 
 from objstore.core.policy import Policies, Policy
-from objstore.daemon.pass_ import EVERYTHING, Scope
-from objstore.object.passes.update.daemon import EMPTY_AGE_S, Limits, ObjectUpdater
-from objstore.peers.container_rows import Answer
+from objstore.daemon.pass_ import EVERYTHING, PassScope
+from objstore.object.passes.update.daemon import EMPTY_AGE_S, ObjectUpdater, UpdaterLimits
+from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
@@ -22,7 +22,7 @@ from tests.support.rings import make_ring
 
 RING = make_ring(devices=3, replicas=3, part_power=4)
 POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(1, "silver")])
-DONE, MANY, GONE, FAILED = Answer(201), Answer(202), Answer(404), Answer(0)
+DONE, MANY, GONE, FAILED = RowResponse(201), RowResponse(202), RowResponse(404), RowResponse(0)
 
 
 class ScriptedRows:
@@ -62,7 +62,7 @@ class Disk:
         update = DeferredUpdate(op, "a", container, obj, headers, **fields)
         digest = SECRETS.hash_path("a", container, obj)
         layout = DeviceLayout(str(self.root / device))
-        return pending.keep(Fs(), layout, policy_index, digest, ts(at), update)
+        return pending.save_update(Fs(), layout, policy_index, digest, ts(at), update)
 
     def files(self):
         return sorted(str(path) for path in self.root.glob("*/async_pending*/*/*"))
@@ -79,7 +79,7 @@ def disk(tmp_path):
 
 def updater(disk, peers, clock=None, **limits):
     devices = Devices(disk.root, mount_check=False)
-    return ObjectUpdater(devices, POLICIES, SECRETS, lambda: RING, peers, clock or SimClock(), Limits(**limits))
+    return ObjectUpdater(devices, POLICIES, SECRETS, lambda: RING, peers, clock or SimClock(), UpdaterLimits(**limits))
 
 
 def run(the_pass, scope=EVERYTHING):
@@ -115,7 +115,9 @@ def test_a_node_without_update_gets_the_rows_one_by_one(disk):
     assert disk.files() == []
 
 
-@pytest.mark.parametrize("answer", [FAILED, GONE, Answer(500), Answer(507), Answer(409), Answer(302)])
+@pytest.mark.parametrize(
+    "answer", [FAILED, GONE, RowResponse(500), RowResponse(507), RowResponse(409), RowResponse(302)]
+)
 def test_a_file_stays_until_the_last_node_has_its_row_and_remembers_the_others(disk, answer):
     path = disk.keep()
     peers = ScriptedRows({1: answer})
@@ -132,7 +134,7 @@ def test_a_file_stays_until_the_last_node_has_its_row_and_remembers_the_others(d
 
 def test_a_refused_batch_stays_whole(disk):
     paths = sorted(disk.keep(f"o{number}") for number in range(3))
-    run(updater(disk, ScriptedRows({0: Answer(404)})))
+    run(updater(disk, ScriptedRows({0: RowResponse(404)})))
     assert disk.files() == paths
     assert {disk.update_in(path).successes for path in paths} == {(1, 2)}
 
@@ -170,7 +172,9 @@ def test_a_corrupt_file_is_set_aside_with_one_error_and_the_others_go(disk, capl
 def test_a_redirected_row_goes_to_its_shard_in_the_same_pass(disk):
     disk.keep(db_state="sharding")
     shard = Redirect(".shards_a/c-1", ts(10))
-    peers = ScriptedRows(dict.fromkeys(range(3), lambda path: Answer(301, shard) if path.startswith("a/c/") else DONE))
+    peers = ScriptedRows(
+        dict.fromkeys(range(3), lambda path: RowResponse(301, shard) if path.startswith("a/c/") else DONE)
+    )
     report = run(updater(disk, peers))
     assert {call[2] for call in peers.alone} == {"a/c/o", ".shards_a/c-1/o"}
     assert disk.files() == []
@@ -184,7 +188,7 @@ def test_a_second_redirect_waits_for_the_next_pass(disk):
 
     def answer(path):
         redirect = answers.get(path.rpartition("/")[0])
-        return Answer(301, redirect) if redirect else DONE
+        return RowResponse(301, redirect) if redirect else DONE
 
     report = run(updater(disk, ScriptedRows(dict.fromkeys(range(3), answer))))
     assert disk.update_in(path).container_path == ".shards_a/c-2"
@@ -198,9 +202,9 @@ def test_only_what_is_in_scope_is_sent(disk):
     disk.keep("2", device="sdb")
     disk.keep("3", device="sdb", policy_index=1)
     peers = ScriptedRows()
-    run(updater(disk, peers), Scope(devices=frozenset({"sdb"}), policies=frozenset({1})))
+    run(updater(disk, peers), PassScope(devices=frozenset({"sdb"}), policies=frozenset({1})))
     assert {call[2] for call in peers.alone} == {"a/c/3"}
-    run(updater(disk, peers), Scope(partitions=frozenset()))
+    run(updater(disk, peers), PassScope(partitions=frozenset()))
     assert len(disk.files()) == 2
 
 

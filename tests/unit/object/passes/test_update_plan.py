@@ -1,10 +1,10 @@
 import pytest
 
 from objstore.object.passes.update.oldest import OldestPending
-from objstore.object.passes.update.plan import Verdict, groups, row_for_many, verdict
+from objstore.object.passes.update.plan import UpdateDecision, decide, groups, row_for_many
 from objstore.object.updates.delivery import MAX_ROWS
 from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.outbox.pending_scan import Waiting
+from objstore.storage.files.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import Redirect
 from tests.support.objects import ts
 
@@ -21,53 +21,53 @@ def changed(**fields):
 @pytest.mark.parametrize(
     ("update", "accepted", "redirects", "expected"),
     [
-        (UPDATE, [1, 2, 3], {}, Verdict(None)),
-        (changed(successes=(1, 2)), [3], {}, Verdict(None)),
-        (changed(successes=(1, 2, 9)), [3], {}, Verdict(None)),
-        (UPDATE, [], {}, Verdict(UPDATE)),
-        (UPDATE, [2], {}, Verdict(changed(successes=(2,)))),
-        (changed(successes=(3,)), [2], {}, Verdict(changed(successes=(2, 3)))),
-        (changed(successes=(3,)), [], {}, Verdict(changed(successes=(3,)))),
+        (UPDATE, [1, 2, 3], {}, UpdateDecision(None)),
+        (changed(successes=(1, 2)), [3], {}, UpdateDecision(None)),
+        (changed(successes=(1, 2, 9)), [3], {}, UpdateDecision(None)),
+        (UPDATE, [], {}, UpdateDecision(UPDATE)),
+        (UPDATE, [2], {}, UpdateDecision(changed(successes=(2,)))),
+        (changed(successes=(3,)), [2], {}, UpdateDecision(changed(successes=(2, 3)))),
+        (changed(successes=(3,)), [], {}, UpdateDecision(changed(successes=(3,)))),
         (UPDATE, [2, 3], {1: SHARD},
-         Verdict(changed(container_path=SHARD.container_path, redirect_history=(SHARD.container_path,)), True)),
+         UpdateDecision(changed(container_path=SHARD.container_path, redirect_history=(SHARD.container_path,)), True)),
         (changed(successes=(2,)), [], {1: SHARD, 3: LATER},
-         Verdict(changed(container_path=LATER.container_path, redirect_history=(LATER.container_path,)), True)),
+         UpdateDecision(changed(container_path=LATER.container_path, redirect_history=(LATER.container_path,)), True)),
         (changed(container_path=SHARD.container_path, redirect_history=(SHARD.container_path,)), [], {1: LATER},
-         Verdict(changed(container_path=LATER.container_path,
+         UpdateDecision(changed(container_path=LATER.container_path,
                          redirect_history=(SHARD.container_path, LATER.container_path)), True)),
         (changed(container_path=LATER.container_path, redirect_history=(SHARD.container_path, LATER.container_path)),
-         [2], {1: SHARD}, Verdict(UPDATE)),
-        (UPDATE, [], {1: Redirect("a/c", ts(1))}, Verdict(UPDATE)),
-        (UPDATE, [2], {1: Redirect("b/c", ts(30))}, Verdict(changed(successes=(2,)))),
-        (UPDATE, [2], {1: Redirect("a/other", ts(30))}, Verdict(changed(successes=(2,)))),
+         [2], {1: SHARD}, UpdateDecision(UPDATE)),
+        (UPDATE, [], {1: Redirect("a/c", ts(1))}, UpdateDecision(UPDATE)),
+        (UPDATE, [2], {1: Redirect("b/c", ts(30))}, UpdateDecision(changed(successes=(2,)))),
+        (UPDATE, [2], {1: Redirect("a/other", ts(30))}, UpdateDecision(changed(successes=(2,)))),
         (UPDATE, [], {1: Redirect(".shards_b/c-1", ts(30)), 2: SHARD},
-         Verdict(changed(container_path=SHARD.container_path, redirect_history=(SHARD.container_path,)), True)),
+         UpdateDecision(changed(container_path=SHARD.container_path, redirect_history=(SHARD.container_path,)), True)),
     ],
     ids=["all", "rest", "ids of another ring", "none", "some", "some more", "nothing new",
          "redirect", "newest redirect", "redirect of a redirect", "loop", "redirect to itself",
          "redirect to another account", "redirect to another container", "redirect to another account's shard"],
 )  # fmt: skip
 def test_what_becomes_of_a_row(update, accepted, redirects, expected):
-    assert verdict(update, [1, 2, 3], accepted, redirects) == expected
+    assert decide(update, [1, 2, 3], accepted, redirects) == expected
 
 
 def test_a_container_on_no_node_is_no_reason_to_forget_its_rows():
-    assert verdict(UPDATE, [], [], {}).update == UPDATE
+    assert decide(UPDATE, [], [], {}).update == UPDATE
 
 
 def test_rows_of_a_container_go_together_oldest_first():
     waiting = [
-        Waiting("1", ts(9), UPDATE),
-        Waiting("2", ts(5), changed(container="d")),
-        Waiting("3", ts(7), UPDATE),
-        Waiting("4", ts(8), changed(container_path=".shards_a/c-1")),
+        AsyncPending("1", ts(9), UPDATE),
+        AsyncPending("2", ts(5), changed(container="d")),
+        AsyncPending("3", ts(7), UPDATE),
+        AsyncPending("4", ts(8), changed(container_path=".shards_a/c-1")),
     ]
     found = [(path, [row.path for row in rows]) for path, rows in groups(waiting)]
     assert found == [("a/d", ["2"]), ("a/c", ["3", "1"]), (".shards_a/c-1", ["4"])]
 
 
 def test_a_group_has_its_bound():
-    sizes = [len(rows) for _, rows in groups(Waiting(str(n), ts(n), UPDATE) for n in range(2 * MAX_ROWS + 1))]
+    sizes = [len(rows) for _, rows in groups(AsyncPending(str(n), ts(n), UPDATE) for n in range(2 * MAX_ROWS + 1))]
     assert sizes == [MAX_ROWS, MAX_ROWS, 1]
 
 

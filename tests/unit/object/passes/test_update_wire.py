@@ -51,7 +51,7 @@ def defer(root, record, device):
     at = Timestamp.parse(headers.get("x-meta-timestamp", headers["x-timestamp"]))
     digest = SECRETS.hash_path(account, container, obj)
     (root / device).mkdir()
-    pending.keep(Fs(), DeviceLayout(str(root / device)), 0, digest, at, update)
+    pending.save_update(Fs(), DeviceLayout(str(root / device)), 0, digest, at, update)
 
 
 def make_updater(root, hosts):

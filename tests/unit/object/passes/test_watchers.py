@@ -10,14 +10,14 @@ from objstore.object.passes.dark_data import DarkData, verdict
 from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, UnknownWatcher, WatcherContext, load_watchers
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from objstore.storage.engine import Absent
 from tests.support.auditing import AT, audit, make_auditor
 from tests.support.objects import SECRETS, make_address, put, ts
 from tests.support.rings import make_device, make_ring
 from tests.support.storage_nodes import StorageNodes
 
-NODE = Node(make_device(0))
+NODE = ReplicaLocation(make_device(0))
 LISTED = json.dumps([{"name": "o", "bytes": 5}]).encode()
 NO_DATABASE = {"x-backend-timestamp": ZERO.internal, "x-backend-storage-policy-index": "0"}
 DELETED = {"x-backend-timestamp": ts(AT).internal, "x-backend-storage-policy-index": "0"}

@@ -6,10 +6,10 @@ from contextlib import contextmanager
 import pytest
 
 from objstore.core.errors import InsufficientStorage
-from objstore.object.updates.intent_markers import LEAVE_AFTER_S, SETTLE_S, OpenChanges
+from objstore.object.updates.intent_markers import ADVANCE_S, LEAVE_AFTER_S, OpenChanges
 from objstore.runtime import green
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.memory import MemoryEngine, MemoryMark
+from objstore.storage.memory import MemoryEngine, MemoryIntentMarker
 from tests.support.clock import SimClock
 from tests.support.object_server import ObjectNode
 
@@ -47,7 +47,7 @@ def said(engine, number=-1):
 
 def settle(later):
     """The mark is moved on, once."""
-    (settling,) = [pair for pair in later if pair[0] == SETTLE_S]
+    (settling,) = [pair for pair in later if pair[0] == ADVANCE_S]
     later.remove(settling)
     settling[1]().join()
 
@@ -110,7 +110,7 @@ def test_a_change_that_never_began_says_nothing(engine, changes, later):
 def test_who_begins_while_the_mark_is_being_made_idle_has_it_say_so_again(clock, later):
     """In native threads, as on a slow disk: of two writes at once the wrong one could be the last."""
 
-    class SlowMark(MemoryMark):
+    class SlowMark(MemoryIntentMarker):
         def set(self, since_ns, is_idle):
             if is_idle:
                 gate.wait(60)

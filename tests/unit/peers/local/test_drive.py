@@ -2,7 +2,7 @@
 
 import threading
 
-from objstore.consistency.sync_state import Votes
+from objstore.consistency.sync_state import SyncStateStore
 from objstore.peers.local import drive as local_drive
 from objstore.peers.local.drive import LocalDrive
 from objstore.runtime.clock import SystemClock
@@ -14,7 +14,7 @@ def test_a_hung_drive_is_left_to_its_server_until_it_responds(tmp_path, monkeypa
     monkeypatch.setattr(local_drive, "WAIT_S", 0.05)
     monkeypatch.setattr(local_drive, "RETRY_S", 0.0)
     (tmp_path / "a").mkdir()
-    votes = Votes(tmp_path, tmp_path, "objects", SystemClock())
+    votes = SyncStateStore(tmp_path, tmp_path, "objects", SystemClock())
     drive, healed, calls = LocalDrive(Devices(tmp_path, False), "a", votes, lambda stamp: True), threading.Event(), []
     try:
         assert drive.read("5", lambda: healed.wait(60)) is None

@@ -5,17 +5,17 @@ import os
 
 import pytest
 
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.sync_state import mark_stale
 from objstore.peers.exchange import BackendRequest
-from objstore.peers.local.objects import BODY_BYTES_AT_MOST, Drives, LocalObjects
-from objstore.ring.model import Node
+from objstore.peers.local.objects import BODY_BYTES_AT_MOST, LocalObjects, ServerDrives
+from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from tests.support.object_server import SECRETS, ObjectNode
 from tests.support.rings import make_device
 
-NODE = Node(make_device(1, device="sdb1", ip="10.0.0.1", port=6200), index=0)
+NODE = ReplicaLocation(make_device(1, device="sdb1", ip="10.0.0.1", port=6200), index=0)
 POLICY = "X-Backend-Storage-Policy-Index"
 STORED = {
     "a small body": ("/5/a/c/small", b"body"),
@@ -57,7 +57,7 @@ def server(tmp_path_factory):
 def local(server):
     if not CachedFs.is_possible():
         pytest.skip("this kernel cannot say what it has in memory: Linux 5.12 or later, without a filter for openat2")
-    return LocalObjects({NODE.address: Drives(Devices(server.root, False), str(server.root))}, SECRETS)
+    return LocalObjects({NODE.address: ServerDrives(Devices(server.root, False), str(server.root))}, SECRETS)
 
 
 @pytest.mark.parametrize("path, body", STORED.values(), ids=STORED)
@@ -78,7 +78,7 @@ def test_whatever_is_less_plain_is_left_to_the_server(local, method, path, heade
 
 
 def test_other_nodes_are_asked(local):
-    other = Node(make_device(2, device="sdb1", ip="10.0.0.2", port=6200), index=1)
+    other = ReplicaLocation(make_device(2, device="sdb1", ip="10.0.0.2", port=6200), index=1)
     assert local.has(NODE) and not local.has(other)
     assert local.answer(other, BackendRequest("GET", "/5/a/c/small", [])) is None
 
@@ -87,9 +87,9 @@ def test_other_nodes_are_asked(local):
 def test_a_copy_without_a_vote_is_left_to_the_server(tmp_path, local, method):
     server = ObjectNode(tmp_path)
     assert server.put("/sdb1/5/a/c/o", b"old").status == 201
-    local = LocalObjects({NODE.address: Drives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     assert local.answer(NODE, BackendRequest(method, "/5/a/c/o", [])) is not None
-    withhold(Fs(), tmp_path / "sdb1")
+    mark_stale(Fs(), tmp_path / "sdb1")
     assert local.answer(NODE, BackendRequest(method, "/5/a/c/o", [])) is None
 
 
@@ -99,7 +99,7 @@ def test_damage_is_left_to_the_server(tmp_path, local):
     data = next(server.directory("/sdb1/5/a/c/o").iterdir())
     with open(data, "r+b") as file:
         file.write(b"X")
-    local = LocalObjects({NODE.address: Drives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     assert local.answer(NODE, BackendRequest("HEAD", "/5/a/c/o", [])) is not None
     assert local.answer(NODE, BackendRequest("GET", "/5/a/c/o", [])) is None
     assert data.exists()
@@ -124,7 +124,7 @@ def test_the_servers_here_are_those_whose_files_lie_beside_swift_conf(tmp_path, 
     (tmp_path / "n4" / "object-server.conf").write_text("no ini file")
     found = LocalObjects.beside(tmp_path, SECRETS)
     ports = {
-        number: found.has(Node(make_device(1, ip=f"10.0.0.{number}", port=6200 + 10 * number), 0))
+        number: found.has(ReplicaLocation(make_device(1, ip=f"10.0.0.{number}", port=6200 + 10 * number), 0))
         for number in range(1, 5)
     }
     assert ports == {1: True, 2: True, 3: True, 4: False}
@@ -138,11 +138,14 @@ def test_a_machine_without_object_servers_asks(tmp_path):
 def copies(tmp_path, local):
     """(two servers here with the same object, three nodes of which the last is elsewhere, who reads them)."""
     servers = [ObjectNode(tmp_path / name) for name in "ab"]
-    nodes = [Node(make_device(number, device="sdb1", ip=f"10.0.0.{number}", port=6200), number) for number in range(3)]
+    nodes = [
+        ReplicaLocation(make_device(number, device="sdb1", ip=f"10.0.0.{number}", port=6200), number)
+        for number in range(3)
+    ]
     for server in servers:
         assert server.put("/sdb1/5/a/c/o", b"body").status == 201
     drives = {
-        node.address: Drives(Devices(server.root, False), str(server.root))
+        node.address: ServerDrives(Devices(server.root, False), str(server.root))
         for node, server in zip(nodes, servers, strict=False)
     }
     return servers, nodes, LocalObjects(drives, SECRETS)
@@ -162,7 +165,7 @@ def test_copies_that_differ_do_not(copies, which, change):
     servers, nodes, local = copies
     assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is not None
     if change == "no vote":
-        withhold(Fs(), servers[which].root / "sdb1")
+        mark_stale(Fs(), servers[which].root / "sdb1")
     else:
         later = {"X-Timestamp": "1895238401.00000", "Content-Type": "text/plain", "Content-Length": "0"}
         assert servers[which].call(change, "/sdb1/5/a/c/o", later).status < 300

@@ -5,9 +5,9 @@ import os
 import pytest
 
 from objstore.http.protocol.head import ResponseHead
-from objstore.peers.exchange import BackendRequest, Found
-from objstore.peers.local.objects import Drives, LocalObjects
-from objstore.peers.local.response_cache import BODY_BYTES_AT_MOST, BYTES_AT_MOST, RecentAnswers
+from objstore.peers.exchange import BackendRequest, LocalResponse
+from objstore.peers.local.objects import LocalObjects, ServerDrives
+from objstore.peers.local.response_cache import BODY_BYTES_AT_MOST, BYTES_AT_MOST, LocalResponseCache
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.devices import Devices
 from tests.support.cluster import until
@@ -19,12 +19,12 @@ STAMP = (7, 5 * SECOND_NS, 5 * SECOND_NS)
 
 
 def answer(body=b"body"):
-    return Found(ResponseHead(200, "", {"etag": '"e"'}, len(body), False, True), body)
+    return LocalResponse(ResponseHead(200, "", {"etag": '"e"'}, len(body), False, True), body)
 
 
 @pytest.fixture
 def recent():
-    return RecentAnswers(lambda: 6 * SECOND_NS)
+    return LocalResponseCache(lambda: 6 * SECOND_NS)
 
 
 def test_an_answer_is_given_again_and_cannot_be_spoilt(recent):
@@ -97,8 +97,8 @@ def test_a_change_while_a_slow_reader_reads_is_not_missed(tmp_path, monkeypatch)
     status = os.stat(server.directory("/sdb1/5/a/c/o"))
     now_ns = [status.st_ctime_ns]
     monkeypatch.setattr(CachedFs, "directory_status", lambda *_: status)
-    local = LocalObjects({NODE.address: Drives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
-    monkeypatch.setattr(local, "_recent", RecentAnswers(lambda: now_ns[0]))
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    monkeypatch.setattr(local, "_recent", LocalResponseCache(lambda: now_ns[0]))
     read = local._read
 
     def slowly(*names):
@@ -119,7 +119,7 @@ def test_a_change_while_a_slow_reader_reads_is_not_missed(tmp_path, monkeypatch)
 def test_whatever_happens_to_an_object_is_seen_at_once(tmp_path, monkeypatch, change, method):
     server = ObjectNode(tmp_path)
     assert server.put("/sdb1/5/a/c/o", b"before").status == 201
-    local = LocalObjects({NODE.address: Drives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     request = BackendRequest(method, "/5/a/c/o", [])
 
     def is_kept():

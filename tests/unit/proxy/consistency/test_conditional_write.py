@@ -10,7 +10,7 @@ from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.response import page
 from objstore.proxy.consistency import conditional_write
 from objstore.runtime import green
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.consistency.promise import PROMISE
 from tests.support.storage_nodes import StorageNodes
 
@@ -111,7 +111,7 @@ def test_a_filter_has_a_condition(proxy, container, how):
 
 
 def at_once(count, function):
-    return Counter(several(count, function, range(count)))
+    return Counter(bounded_map(count, function, range(count)))
 
 
 @pytest.mark.parametrize("how", ["small", "large"])
@@ -148,7 +148,7 @@ def test_a_plain_write_is_never_lost_to_one_with_a_condition(proxy, nodes, conta
     path = f"{container}/{name}"
     proxy.put(path, body=OLD)
     requests = [(nodes.proxy(), {"If-Match": ETAG}, b"compared"), (proxy, {}, b"plain")]
-    answers = several(2, lambda request: request[0].put(path, request[1], body=request[2]).status, requests)
+    answers = bounded_map(2, lambda request: request[0].put(path, request[1], body=request[2]).status, requests)
     assert set(answers) <= {201, 412}
     assert proxy.get(path).body == b"plain"
 
@@ -169,7 +169,7 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
     monkeypatch.setattr("objstore.storage.files.promises.HELD_S", 0.5)
     with monkeypatch.context() as patch:
         patch.setattr(
-            conditional_write.Comparison, "carry_out", lambda self, fixed, write: self.admit(fixed) and page(503)
+            conditional_write.ConditionalWrite, "carry_out", lambda self, fixed, write: self.admit(fixed) and page(503)
         )
         assert write(proxy, f"{container}/o", "small", if_none_match="*") == 503
     assert write(proxy, f"{container}/o", "small", if_none_match="*") == 201

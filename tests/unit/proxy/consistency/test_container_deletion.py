@@ -8,7 +8,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy import info_cache
 from objstore.proxy.consistency import container_deletion
 from objstore.proxy.consistency.container_write import ContainerWrites
-from objstore.proxy.info_cache import Infos
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.write.update_targets import same_for_all
 from objstore.runtime import green
 from tests.support.storage_nodes import eventually
@@ -51,7 +51,7 @@ def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, 
 @pytest.fixture
 def at_look(monkeypatch):
     """at_look(number, action): just before a DELETE looks at its container for the third time, say."""
-    look, looks, actions = Infos.container_with_rows, [], {}
+    look, looks, actions = InfoCache.container_with_rows, [], {}
 
     def looked(self, *names):
         looks.append(names)
@@ -59,7 +59,7 @@ def at_look(monkeypatch):
             actions.pop(len(looks))()
         return look(self, *names)
 
-    monkeypatch.setattr(Infos, "container_with_rows", looked)
+    monkeypatch.setattr(InfoCache, "container_with_rows", looked)
     return actions.__setitem__
 
 
@@ -221,7 +221,7 @@ def test_a_put_that_ends_too_late_and_fails_is_taken_back(strong_nodes, machines
 
 
 def test_a_container_that_nobody_goes_on_to_delete_is_opened_by_the_next_who_uses_it(machines, monkeypatch):
-    monkeypatch.setattr(container_deletion, "PATIENCE_S", 0.2)
+    monkeypatch.setattr(container_deletion, "OUTCOME_TIMEOUT_S", 0.2)
     first, second = machines
     closing = second.request("POST", CONTAINER, {"X-Container-Sysmeta-Closed": "yes"})
     assert closing.status == 204
@@ -283,7 +283,7 @@ def test_nothing_is_lost_where_another_who_deletes_it_has_opened_it_again(machin
     """As one does whose DELETE fails. Then a machine goes by an open container while this DELETE is done."""
     monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
     first, second = machines
-    send, await_leases, seen = ContainerWrites.send, Infos.await_leases, {}
+    send, await_leases, seen = ContainerWrites.send, InfoCache.await_leases, {}
 
     def sent(self, request, method, *args, **options):
         if method == "DELETE" and not seen:

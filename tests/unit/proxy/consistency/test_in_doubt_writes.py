@@ -5,7 +5,7 @@ import hashlib
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.http.wsgi.environ import SETTLES
+from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
 from objstore.proxy.consistency import conditional_write
 from objstore.storage.files import promises
 from tests.support.storage_nodes import StorageNodes
@@ -84,7 +84,7 @@ def test_nothing_is_refused_while_who_may_have_it_is_away(nodes, proxy, unanswer
     unanswered(0)
     away(nodes, 0)
     assert proxy.put(PATH, LOST, body=b"new").status == 503
-    assert proxy.head(PATH, environ={SETTLES: True}).status == 503
+    assert proxy.head(PATH, environ={RESOLVES_IN_DOUBT: True}).status == 503
 
 
 @pytest.mark.parametrize("ahead_ticks", [0, 100_000_000], ids=["one clock", "its clock was ahead"])
@@ -107,7 +107,7 @@ def test_a_post_does_not_rule_out_a_body_and_leaves_the_doubt_for_the_next(nodes
 
 def test_a_filter_has_it_settled_by_its_read(nodes, proxy, unanswered):
     unanswered(0)
-    assert proxy.get(PATH, environ={SETTLES: True}).body == b"lost"
+    assert proxy.get(PATH, environ={RESOLVES_IN_DOUBT: True}).body == b"lost"
     assert bodies(nodes) == {b"lost"}
 
 

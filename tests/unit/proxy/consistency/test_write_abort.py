@@ -2,14 +2,14 @@
 
 import pytest
 
-from objstore.proxy.consistency.write_abort import reach
-from objstore.wire.consistency.promise import Passage
+from objstore.proxy.consistency.write_abort import possible_replicas
+from objstore.wire.consistency.promise import WritePropagation
 
-KEPT, BROUGHT = Passage(), Passage(was_brought=True)
+KEPT, BROUGHT = WritePropagation(), WritePropagation(was_brought=True)
 
 
 def given(*devices):
-    return Passage(given=frozenset(devices))
+    return WritePropagation(given=frozenset(devices))
 
 
 @pytest.mark.parametrize(
@@ -30,9 +30,9 @@ def given(*devices):
     ],
 )
 def test_who_may_have_a_write(holders, answers, expected):
-    assert reach({1, 2, 3}, holders, answers) == expected
+    assert possible_replicas({1, 2, 3}, holders, answers) == expected
 
 
 @pytest.mark.parametrize("passage", [KEPT, BROUGHT, given(0, 17)])
 def test_a_passage_is_read_as_it_was_written(passage):
-    assert Passage.of(passage.headers()) == passage
+    assert WritePropagation.of(passage.headers()) == passage

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.http.body import BodyInterrupted
 from objstore.http.client.api import PeerBroken
-from objstore.proxy.filter_services.streamed_bodies import Arrivals
+from objstore.proxy.filter_services.streamed_bodies import MultiBodyResponse
 
 
 class FakeConnection:
@@ -67,28 +67,28 @@ def drain(body, way):
 @pytest.mark.parametrize("way", ["iterate", "transfer"])
 def test_when_all_have_been_used_the_connection_is_kept(way):
     exchange = FakeExchange(b"aabbbc")
-    bodies = Arrivals(exchange, [2, 3, 1], 60, FakeFaults()).bodies
+    bodies = MultiBodyResponse(exchange, [2, 3, 1], 60, FakeFaults()).bodies
     assert [drain(body, way) for body in bodies] == [(b"aa", False), (b"bbb", False), (b"c", False)]
     assert exchange.connection.is_released and not exchange.connection.is_closed
 
 
 def test_an_answer_that_brings_nothing_is_over():
     exchange = FakeExchange(b"")
-    assert Arrivals(exchange, [], 60, FakeFaults()).bodies == [] and exchange.connection.is_released
+    assert MultiBodyResponse(exchange, [], 60, FakeFaults()).bodies == [] and exchange.connection.is_released
 
 
 @pytest.mark.parametrize("way", ["iterate", "transfer"])
 @pytest.mark.parametrize(("stall_s", "blamed"), [(60, ["n"]), (0, [])])
 def test_where_it_breaks_off_those_after_have_nothing_and_who_was_kept_waiting_is_not_blamed(way, stall_s, blamed):
     faults = FakeFaults()
-    bodies = Arrivals(FakeExchange(b"aab"), [2, 3, 1], stall_s, faults).bodies
+    bodies = MultiBodyResponse(FakeExchange(b"aab"), [2, 3, 1], stall_s, faults).bodies
     assert [drain(body, way) for body in bodies] == [(b"aa", False), (b"b", True), (b"", True)]
     assert faults == blamed
 
 
 def test_one_that_is_not_used_gives_up_the_others():
     exchange = FakeExchange(b"aabbbc")
-    first, second, third = Arrivals(exchange, [2, 3, 1], 60, FakeFaults()).bodies
+    first, second, third = MultiBodyResponse(exchange, [2, 3, 1], 60, FakeFaults()).bodies
     assert drain(first, "iterate") == (b"aa", False)
     second.close()
     assert exchange.connection.is_closed and not exchange.connection.is_released

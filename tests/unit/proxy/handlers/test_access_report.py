@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 import pytest
 
-from objstore.authz.access_keys import SeveralAccessKeys, UsersAway
+from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable
 from objstore.authz.identity import IDENTITY
 from objstore.core.errors import BadRequest
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
@@ -13,7 +13,7 @@ from objstore.core.long_values import cut
 from objstore.core.names import client_path, wsgi_of
 from objstore.http.wsgi.environ import AUTHORIZE, INFO, REMOTE_USER
 from objstore.http.wsgi.request import Request
-from objstore.middleware.auth.tempauth.access import Access
+from objstore.middleware.auth.tempauth.access import TempauthAccess
 from objstore.proxy.handlers.access_report import AccessReports
 from tests.support.infos import FixedInfos
 from tests.support.pipeline import make_environ
@@ -38,7 +38,7 @@ class Users:
 
     def named(self, user):
         if user == "away:user":
-            raise UsersAway
+            raise UserDirectoryUnavailable
         groups = {"white:ann": "white,white:ann,auditors", "cluster:admin": "cluster,cluster:admin,.reseller_admin"}
         return (lambda environ: environ.update({REMOTE_USER: groups[user]})) if user in groups else None
 
@@ -51,8 +51,10 @@ def ask(query="access-of=&user=white:ann", *, who=OWNER, account=None, objects=(
         objects={("AUTH_test", "c", name): ObjectInfo(200, headers) for name, headers in dict(objects).items()},
     )
     reports = AccessReports(infos)
-    reports.users = SeveralAccessKeys([each() for each in users])
-    environ = make_environ("GET", "/v1/AUTH_test/c", query, **{INFO: infos, AUTHORIZE: Access({"AUTH_": ""}).authorize})
+    reports.users = CombinedAccessKeys([each() for each in users])
+    environ = make_environ(
+        "GET", "/v1/AUTH_test/c", query, **{INFO: infos, AUTHORIZE: TempauthAccess({"AUTH_": ""}).authorize}
+    )
     environ |= {REMOTE_USER: who} | dict(more)
     request = Request(environ)
     assert reports.is_asked(request)

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.http.wsgi.request import Request
-from objstore.proxy.handlers.cors import ClusterRules, Rules
+from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from tests.support.pipeline import make_environ
 
 METHODS = "GET, PUT, OPTIONS"
@@ -16,7 +16,7 @@ def rules(origins="", cluster=(), strict=True, exposed="", max_age="", cluster_e
         "access-control-expose-headers": exposed,
         "access-control-max-age": max_age,
     }
-    return Rules.of(ClusterRules(tuple(cluster), cluster_exposed, strict), meta)
+    return ContainerCorsRules.of(ClusterCorsRules(tuple(cluster), cluster_exposed, strict), meta)
 
 
 def preflight(found, origin=PAGE, method="PUT", wanted=None):

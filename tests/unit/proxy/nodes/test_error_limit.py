@@ -4,7 +4,7 @@ from dataclasses import replace
 import pytest
 
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from tests.support.clock import SimClock
 from tests.support.limits import Frozen, limiter, settle
 from tests.support.rings import make_ring
@@ -63,7 +63,7 @@ def test_a_node_that_lets_a_deadline_pass_is_left_alone_until_it_answers(clock):
 
 
 def test_other_servers_of_a_frozen_machine_are_left_alone_and_those_of_others_are_not(clock):
-    same = Node(replace(NODE.device, id=99, port=NODE.device.port + 1000))
+    same = ReplicaLocation(replace(NODE.device, id=99, port=NODE.device.port + 1000))
     errors = limiter(2, 60.0, clock, Frozen())
     errors.note_timeout(NODE)
     assert errors.is_limited(same)

@@ -2,7 +2,7 @@ import random
 
 import pytest
 
-from objstore.proxy.nodes.order import Affinity, Counting, NodeOrder, Ordering
+from objstore.proxy.nodes.order import Affinity, NodeCount, NodeOrder, Ordering
 from tests.support.limits import Frozen, limiter
 from tests.support.rings import make_ring
 
@@ -12,7 +12,7 @@ HANDOFFS = [node.id for node in RING.handoffs(5)]
 
 
 def order_of(errors=None, **ordering):
-    ordering.setdefault("request_node_count", Counting(2, True))
+    ordering.setdefault("request_node_count", NodeCount(2, True))
     errors = errors or limiter()
     return NodeOrder(Ordering(**ordering), errors, random.Random(7))
 
@@ -64,7 +64,7 @@ def test_a_node_that_is_trusted_again_meanwhile_is_asked_once_all_the_same(way, 
     errors = limiter(answers=frozen)
     node = [*RING.primaries(5), *RING.handoffs(5)][index]
     errors.note_timeout(node)
-    chosen = getattr(order_of(errors, request_node_count=Counting(9, False)), way)(RING, 5)
+    chosen = getattr(order_of(errors, request_node_count=NodeCount(9, False)), way)(RING, 5)
     *slots, nodes, doubtful = chosen
     asked = [node.id for slot in slots for node in slot if node is not None]
     asked.append(next(nodes).id)
@@ -109,9 +109,9 @@ def test_bad_read_affinity_is_refused(text):
 
 @pytest.mark.parametrize(("text", "count"), [("2 * replicas", 6), ("5", 5), ("1*replicas", 3)])
 def test_node_count(text, count):
-    assert Counting.parse(text).of(3) == count
+    assert NodeCount.parse(text).of(3) == count
 
 
 def test_bad_node_count_is_refused():
     with pytest.raises(ValueError):
-        Counting.parse("many")
+        NodeCount.parse("many")

@@ -87,7 +87,7 @@ def test_a_change_waits_for_nobody_who_was_not_told_anything(machines):
     from objstore.peers.exchange import BackendRequest
     from objstore.proxy.write.update_targets import same_for_all
 
-    headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), *services.holder_headers]
+    headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), *services.lessee_headers]
     write = services.write(place, same_for_all(BackendRequest("POST", place.path, [*headers, ("Content-Length", "0")])))
     assert write.status == 204
     assert not any("x-objstore-leased" in reply.headers for reply in write.replies)

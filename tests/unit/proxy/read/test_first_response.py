@@ -3,10 +3,10 @@ import logging
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.peers.exchange import BackendRequest, Caller
+from objstore.peers.exchange import BackendCaller, BackendRequest
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Reading
-from objstore.proxy.read.first_response import Read, ReadTimes
+from objstore.proxy.nodes.order import ReadCandidates
+from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
 from objstore.proxy.read.plan import ReadPlan
 from objstore.runtime import green
 from tests.support.limits import Frozen, limiter
@@ -16,7 +16,7 @@ from tests.support.rings import make_ring
 RING = make_ring(devices=5, replicas=3)
 PRIMARIES = RING.primaries(0)
 HANDOFFS = list(RING.handoffs(0))
-TIMES = ReadTimes(answer_s=0.4, concurrency_s=0.03, straggler_s=0.05)
+TIMES = ReadTimeouts(answer_s=0.4, concurrency_s=0.03, straggler_s=0.05)
 OLD, NEW = Timestamp(1_700_000_000_00000).internal, Timestamp(1_700_000_001_00000).internal
 
 
@@ -27,8 +27,10 @@ def copy(timestamp=OLD, body=b"data", **more):
 def read_with(peers, required=1, times=TIMES, nodes=(*PRIMARIES, *HANDOFFS), errors=None, doubtful=()):
     faults = FaultLog(errors or limiter(), logging.getLogger("test"))
     request = BackendRequest("GET", "/0/a/c/o", [])
-    read = Read(Caller(peers, 0.1, 0.1), faults, times, request, ReadPlan(3, answers_required=required))
-    read.run(Reading(iter(nodes), doubtful), required)
+    read = FirstResponseRead(
+        BackendCaller(peers, 0.1, 0.1), faults, times, request, ReadPlan(3, answers_required=required)
+    )
+    read.run(ReadCandidates(iter(nodes), doubtful), required)
     return read
 
 
@@ -86,7 +88,7 @@ def test_the_slow_first_node_may_still_win(peers):
 
 def test_without_concurrent_gets_a_silent_node_is_waited_for(peers):
     peers.on(PRIMARIES[0], SILENT).otherwise(copy())
-    times = ReadTimes(answer_s=0.1, concurrency_s=None, straggler_s=0.05)
+    times = ReadTimeouts(answer_s=0.1, concurrency_s=None, straggler_s=0.05)
     before = green.monotonic()
     assert read_with(peers, times=times).winner.node == PRIMARIES[1]
     assert green.monotonic() - before >= 0.1

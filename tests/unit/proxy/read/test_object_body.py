@@ -1,7 +1,7 @@
 import pytest
 
 from objstore.http.client.api import PeerBroken
-from objstore.peers.exchange import BackendRequest, Caller
+from objstore.peers.exchange import BackendCaller, BackendRequest
 from objstore.proxy.read.object_body import BodyLost, Extent, ObjectBody
 from tests.support.peers import Says
 from tests.support.rings import make_ring
@@ -26,7 +26,7 @@ def opened(peers):
 
     def open_exchange(node, *pieces):
         peers.on(node, Says(200, {"content-length": str(len(DATA))}, pieces=pieces))
-        exchange = Caller(peers, 1, 1).start(node, BackendRequest("GET", "/0/a/c/o", []))
+        exchange = BackendCaller(peers, 1, 1).start(node, BackendRequest("GET", "/0/a/c/o", []))
         assert exchange.poll()
         return exchange
 

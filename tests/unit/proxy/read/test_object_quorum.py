@@ -165,8 +165,8 @@ def test_when_levelling_has_been_tried_often_enough_who_is_brought_something_is_
     stop(nodes, primaries[1])
     proxy = nodes.proxy()
     ask_in_ring_order(proxy, monkeypatch)
-    how_new, asked = times.how_new, []
-    monkeypatch.setattr(times, "how_new", lambda *args: asked.append(args) or how_new(*args))
+    how_new, asked = times.times_response, []
+    monkeypatch.setattr(times, "times_response", lambda *args: asked.append(args) or how_new(*args))
     assert (proxy.get(PATH).body, len(asked)) == (b"b", 1)
 
 

@@ -1,17 +1,17 @@
 import pytest
 
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.proxy.read.plan import Answer, ReadPlan
+from objstore.proxy.read.plan import ReadPlan, ReplicaResponse
 
 OLD, NEW = Timestamp(1_700_000_000_00000), Timestamp(1_700_000_001_00000)
 
 
 def found(timestamp=OLD, status=200, handoff=False):
-    return Answer(status, timestamp, handoff, True)
+    return ReplicaResponse(status, timestamp, handoff, True)
 
 
 def missing(timestamp=ZERO, handoff=False):
-    return Answer(404, timestamp, handoff, False)
+    return ReplicaResponse(404, timestamp, handoff, False)
 
 
 def plan_of(*answers, **options):
@@ -76,7 +76,7 @@ def test_absence_needs_a_quorum(answers, forgiven, status):
 
 
 def test_a_412_of_a_replica_without_a_copy_is_only_a_vote():
-    silent = Answer.of(412, {}, False)
+    silent = ReplicaResponse.of(412, {}, False)
     plan = plan_of(silent, silent)
     assert plan.best is None
     assert plan.final() == 412
@@ -84,18 +84,18 @@ def test_a_412_of_a_replica_without_a_copy_is_only_a_vote():
 
 @pytest.mark.parametrize("status", [200, 206, 304, 412, 416])
 def test_answers_of_a_replica_that_has_it_are_definite(status):
-    answer = Answer.of(status, {"etag": '"x"', "x-backend-timestamp": OLD.internal}, False)
+    answer = ReplicaResponse.of(status, {"etag": '"x"', "x-backend-timestamp": OLD.internal}, False)
     assert answer.has_copy
     assert answer.timestamp == OLD
 
 
 def test_data_timestamp_counts_before_metadata():
     headers = {"x-backend-timestamp": NEW.internal, "x-backend-data-timestamp": OLD.internal}
-    assert Answer.of(200, headers, False).timestamp == OLD
+    assert ReplicaResponse.of(200, headers, False).timestamp == OLD
 
 
 def test_newest_prefers_newer_data_to_newer_metadata_and_breaks_ties_by_metadata():
-    rewritten = Answer(200, NEW, False, True, NEW)
-    posted = Answer(200, OLD, False, True, Timestamp(1_700_000_009_00000))
-    posted_too = Answer(200, NEW, False, True, Timestamp(1_700_000_002_00000))
+    rewritten = ReplicaResponse(200, NEW, False, True, NEW)
+    posted = ReplicaResponse(200, OLD, False, True, Timestamp(1_700_000_009_00000))
+    posted_too = ReplicaResponse(200, NEW, False, True, Timestamp(1_700_000_002_00000))
     assert plan_of(posted, rewritten, posted_too, answers_required=3).best == 2

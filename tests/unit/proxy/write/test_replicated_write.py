@@ -2,10 +2,10 @@ import logging
 
 import pytest
 
-from objstore.peers.exchange import BackendRequest, Caller
+from objstore.peers.exchange import BackendCaller, BackendRequest
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Writing
-from objstore.proxy.write.replicated_write import Write, WriteTimes
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
 from objstore.runtime import green
 from tests.support.limits import Frozen, limiter
 from tests.support.peers import REFUSES, SILENT, Breaks, Says
@@ -14,7 +14,7 @@ from tests.support.rings import make_ring
 RING = make_ring(devices=5, replicas=3)
 PRIMARIES = RING.primaries(0)
 HANDOFFS = list(RING.handoffs(0))
-TIMES = WriteTimes(answer_s=0.3, lend_s=0.05, post_quorum_s=0.04)
+TIMES = WriteTimeouts(answer_s=0.3, lend_s=0.05, post_quorum_s=0.04)
 
 
 @pytest.fixture
@@ -31,8 +31,8 @@ def written(peers, errors, *, slots=PRIMARIES, handoffs=HANDOFFS, doubtful=(), m
         ]
 
     faults = FaultLog(errors, logging.getLogger("test"))
-    write = Write(Caller(peers, 0.1, 0.1), faults, times, plan, 3, **options)
-    write.run(Writing(list(slots), iter(handoffs), doubtful))
+    write = ReplicatedWrite(BackendCaller(peers, 0.1, 0.1), faults, times, plan, 3, **options)
+    write.run(WriteCandidates(list(slots), iter(handoffs), doubtful))
     return write
 
 
@@ -193,8 +193,8 @@ def test_what_a_lost_server_was_to_tell_is_told_by_one_that_did_the_write(peers,
     peers.on(PRIMARIES[1], trouble)
     for slot in (0, 2):
         peers.on(PRIMARIES[slot], Says(201), Says(409))
-    write = Write(Caller(peers, 0.1, 0.1), FaultLog(errors, logging.getLogger("test")), TIMES, plan, 3)
-    assert write.run(Writing(list(PRIMARIES), iter(()), ())) == 201
+    write = ReplicatedWrite(BackendCaller(peers, 0.1, 0.1), FaultLog(errors, logging.getLogger("test")), TIMES, plan, 3)
+    assert write.run(WriteCandidates(list(PRIMARIES), iter(()), ())) == 201
     again = peers.requests[-1]
     assert len(peers.requests) == 4
     assert (again.method, again.header("etag"), bytes(again.body)) == (method, etag, b"")
@@ -211,8 +211,8 @@ def test_what_lost_servers_were_to_tell_is_told_by_the_only_one_that_did_the_wri
         return [BackendRequest("PUT", "/0/a/c/o", [*headers, *with_targets(slot)]) for slot in range(len(servers))]
 
     peers.otherwise(REFUSES).on(PRIMARIES[1], Says(201), Says(409))
-    write = Write(Caller(peers, 0.1, 0.1), FaultLog(errors, logging.getLogger("test")), TIMES, plan, 3)
-    assert write.run(Writing(list(PRIMARIES), iter(()), ())) == 503
+    write = ReplicatedWrite(BackendCaller(peers, 0.1, 0.1), FaultLog(errors, logging.getLogger("test")), TIMES, plan, 3)
+    assert write.run(WriteCandidates(list(PRIMARIES), iter(()), ())) == 503
     again = peers.requests[-1]
     assert (len(peers.requests), again.header("x-container-host")) == (2, "10.0.0.0:6201,10.0.0.2:6201")
 
@@ -284,7 +284,7 @@ def test_a_slow_primary_decides_where_handoffs_know_nothing(peers, errors):
 
 @pytest.mark.parametrize("handoffs", [HANDOFFS, ()], ids=["with handoffs", "without"])
 def test_where_replicas_disagree_a_frozen_one_is_not_waited_for_long(peers, handoffs):
-    times = WriteTimes(answer_s=60, lend_s=0.05, post_quorum_s=0.04)
+    times = WriteTimeouts(answer_s=60, lend_s=0.05, post_quorum_s=0.04)
     peers.otherwise(Says(404)).on(PRIMARIES[0], Says(202)).on(PRIMARIES[1], Says(404)).on(PRIMARIES[2], SILENT)
     before = green.monotonic()
     errors = limiter(answers=Frozen())
@@ -293,7 +293,7 @@ def test_where_replicas_disagree_a_frozen_one_is_not_waited_for_long(peers, hand
 
 
 def test_where_replicas_disagree_a_slow_one_that_says_it_is_there_has_its_time(peers, errors):
-    times = WriteTimes(answer_s=60, lend_s=0.02, post_quorum_s=0.2)
+    times = WriteTimeouts(answer_s=60, lend_s=0.02, post_quorum_s=0.2)
     peers.on(PRIMARIES[0], Says(202)).on(PRIMARIES[1], Says(404)).on(PRIMARIES[2], Says(202, after_s=0.7))
     assert written(peers, errors, handoffs=(), method="POST", times=times).status == 202
 
@@ -332,7 +332,7 @@ def test_a_post_is_404_only_when_nobody_may_do_it_yet(peers, errors, third, stat
 
 
 def test_a_post_to_what_most_do_not_have_does_not_wait_long_for_a_frozen_one(peers):
-    times = WriteTimes(answer_s=60, lend_s=0.05, post_quorum_s=0.04)
+    times = WriteTimeouts(answer_s=60, lend_s=0.05, post_quorum_s=0.04)
     peers.otherwise(Says(404)).on(PRIMARIES[2], SILENT)
     before = green.monotonic()
     rules = {"ignores_404_after_success": True, "is_strong": True}

@@ -7,19 +7,19 @@ from types import SimpleNamespace
 
 import pytest
 
-from objstore.consistency.sync_state import withhold
+from objstore.consistency.sync_state import mark_stale
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.object.consistency import aborted_writes
 from objstore.object.context import ObjectContext
 from objstore.proxy.write import timestamps
 from objstore.proxy.write.replicated_write import WriteReply
-from objstore.proxy.write.timestamps import dated, later
+from objstore.proxy.write.timestamps import retry_timestamp, write_with_retries
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.runtime.disk.fs import Fs
-from objstore.wire.consistency.times import naming
+from objstore.wire.consistency.times import primaries_header
 from tests.support.pipeline import make_environ
 from tests.support.storage_nodes import Away, StorageNodes, eventually
 
@@ -65,7 +65,7 @@ FULL = 409, {}
 def test_what_met_something_later_is_dated_after_it(monkeypatch, answers, expected):
     monkeypatch.setattr(timestamps, "randrange", lambda first, _: first)
     replies = [WriteReply(slot, status, headers, b"") for slot, (status, headers) in enumerate(answers)]
-    found = later(Request(make_environ("PUT", "/v1/a/c/o")), OWN, replies, NOW)
+    found = retry_timestamp(Request(make_environ("PUT", "/v1/a/c/o")), OWN, replies, NOW)
     assert found == (None if expected is None else Timestamp(expected))
 
 
@@ -74,13 +74,13 @@ def test_handoffs_do_not_say_that_a_write_came_before_what_a_primary_has():
     primaries = [WriteReply(0, 201, {}, b""), WriteReply(1, *overruled(505), b"")]
     handoffs = [WriteReply(slot, 201, {}, b"", is_primary=False) for slot in (1, 2)]
     request = Request(make_environ("PUT", "/v1/a/c/o"))
-    assert later(request, OWN, [*primaries, *handoffs], NOW) == NOW
+    assert retry_timestamp(request, OWN, [*primaries, *handoffs], NOW) == NOW
 
 
 def test_writes_that_met_the_same_have_dates_of_their_own():
     replies = [WriteReply(slot, *refused(600), b"") for slot in range(3)]
     request = Request(make_environ("PUT", "/v1/a/c/o"))
-    found = {later(request, OWN, replies, NOW) for _ in range(20)}
+    found = {retry_timestamp(request, OWN, replies, NOW) for _ in range(20)}
     assert len(found) > 10 and min(found) > Timestamp(600)
 
 
@@ -93,13 +93,13 @@ def test_a_write_that_meets_something_later_every_time_has_the_date_of_the_last_
         return SimpleNamespace(replies=replies, quorum=SimpleNamespace(is_strong=False))
 
     request = Request(make_environ("PUT", "/v1/a/c/o"))
-    assert dated(request, SimpleNamespace(now=lambda: NOW), OWN, write)[0] == tried[-1]
+    assert write_with_retries(request, SimpleNamespace(now=lambda: NOW), OWN, write)[0] == tried[-1]
     assert len(tried) == timestamps.ATTEMPTS
 
 
 def test_what_an_internal_client_dictates_stays():
     request = Request(make_environ("PUT", "/v1/a/c/o", headers={"X-Timestamp": OWN.internal}))
-    assert later(request, OWN, [WriteReply(0, *refused(600), b"")], NOW) is None
+    assert retry_timestamp(request, OWN, [WriteReply(0, *refused(600), b"")], NOW) is None
 
 
 @pytest.fixture(scope="module")
@@ -121,7 +121,7 @@ def test_of_many_bodies_at_once_all_replicas_keep_the_same(monkeypatch, nodes, p
     monkeypatch.setattr(timestamps, "randrange", lambda *_: next(numbers))
     path = f"{proxy.new_container()}/many at once"
     proxy.put(path, body=b"before")
-    several(30, lambda number: slow.put(path, body=b"%d" % number), range(30))
+    bounded_map(30, lambda number: slow.put(path, body=b"%d" % number), range(30))
     newest = max(name.name for name in nodes.directory.glob("node*/sd*/objects/*/*/*/*.data") if is_of(name, path))
     kept = {file.read_bytes() for file in nodes.directory.glob(f"node*/sd*/objects/*/*/*/{newest}")}
     assert len(kept) == 1
@@ -303,21 +303,23 @@ def test_a_write_is_not_dated_again_where_the_handoff_that_has_it_is_a_primary_b
     first, second, third = strong.primaries
     handoff = ({0, 1, 2, 3} - {first, second, third}).pop()
     if is_primary:
-        monkeypatch.setattr(ObjectContext, "primaries", lambda *_: naming([first, second, handoff]))
+        monkeypatch.setattr(ObjectContext, "primaries", lambda *_: primaries_header([first, second, handoff]))
     strong.nodes.refuses = lambda kind, node, environ: (kind, node) == ("object", third)
     assert strong.slow.put(PATH, body=b"new").status == status
 
 
 def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, below_a_post, monkeypatch):
-    monkeypatch.setattr(aborted_writes, "WITHDRAWN_S", 600.0)
+    monkeypatch.setattr(aborted_writes, "ABORTED_S", 600.0)
     go_on, waiting = strong.hold(
         lambda environ: environ["REQUEST_METHOD"] == "PUT" and environ["HTTP_X_TIMESTAMP"] != below_a_post.internal,
         lambda node, method: node == strong.primaries[2] and method in (*READS, "PROMISE"),
     )
     writing = green.spawn(strong.slow.put, PATH, body=b"new")
     eventually(lambda: len(waiting) == 3, "it is dated again")
-    may_give, said = aborted_writes.Withdrawals.may_give, []
-    monkeypatch.setattr(aborted_writes.Withdrawals, "may_give", lambda *args: said.append(may_give(*args)) or said[-1])
+    may_give, said = aborted_writes.AbortedWrites.may_give, []
+    monkeypatch.setattr(
+        aborted_writes.AbortedWrites, "may_give", lambda *args: said.append(may_give(*args)) or said[-1]
+    )
     reading = green.spawn(strong.found)
     eventually(lambda: said, "the read has it brought")
     is_given = any(said)
@@ -326,7 +328,7 @@ def test_a_read_waits_for_the_new_date_of_a_write_that_is_withdrawn(strong, belo
 
 
 def test_a_write_that_is_withdrawn_is_not_taken_from_who_has_not_heard_of_that(strong, below_a_post, monkeypatch):
-    monkeypatch.setattr(aborted_writes, "WITHDRAWN_S", 600.0)
+    monkeypatch.setattr(aborted_writes, "ABORTED_S", 600.0)
     holder, _, third = strong.primaries
     go_on, waiting = strong.hold(
         lambda environ: environ["REQUEST_METHOD"] == "PUT" and environ["HTTP_X_TIMESTAMP"] != below_a_post.internal,
@@ -439,6 +441,6 @@ def test_a_post_that_found_nothing_deletes_no_body_that_is_later(strong, was_del
         strong.proxy.delete(PATH)
     with Away(strong.nodes, first), Away(strong.nodes, second):
         strong.proxy.put(PATH, body=b"only copy")
-    withhold(Fs(), strong.nodes.device_root(holder) / f"sd{holder}")
+    mark_stale(Fs(), strong.nodes.device_root(holder) / f"sd{holder}")
     deletions = strong.dates("DELETE")
     assert (strong.proxy.post(PATH).status, deletions()) == (404, set())

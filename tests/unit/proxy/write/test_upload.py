@@ -8,11 +8,11 @@ import pytest
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.http.wsgi.subrequest import BytesInput
-from objstore.peers.exchange import BackendRequest, Caller
+from objstore.peers.exchange import BackendCaller, BackendRequest
 from objstore.proxy.nodes.fault_log import FaultLog
-from objstore.proxy.nodes.order import Writing
-from objstore.proxy.write.replicated_write import Write, WriteTimes
-from objstore.proxy.write.upload import BLOCK_BYTES, Upload
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
+from objstore.proxy.write.upload import BLOCK_BYTES, StreamedUpload
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c, crc_text
 from tests.support.limits import Frozen, limiter
@@ -22,7 +22,7 @@ from tests.support.rings import make_ring
 RING = make_ring(devices=5, replicas=3)
 PRIMARIES = RING.primaries(0)
 HANDOFFS = list(RING.handoffs(0))
-TIMES = WriteTimes(answer_s=0.4, lend_s=0.05, post_quorum_s=0.04)
+TIMES = WriteTimeouts(answer_s=0.4, lend_s=0.05, post_quorum_s=0.04)
 OURS = {"x-obj-metadata-footer": "yes", "x-objstore-crc": "yes", "x-objstore-targets": "yes"}
 OLDER = {"x-obj-metadata-footer": "yes", "x-objstore-crc": "yes"}
 THEIRS = {"x-obj-metadata-footer": "yes"}
@@ -52,9 +52,11 @@ def upload_to(peers, errors, slots=PRIMARIES, handoffs=HANDOFFS, doubtful=(), **
         return [BackendRequest("PUT", f"/0/a/c/o{slot}", targets(slot)) for slot in range(len(servers))]
 
     faults = FaultLog(errors, logging.getLogger("test"))
-    write = Write(Caller(peers, 0.1, 0.1), faults, TIMES, plan, 3, counts_newer_as_stored=True, **rules)
-    upload = Upload(write, "boundary")
-    return upload, upload.open(Writing(list(slots), iter(handoffs), doubtful))
+    write = ReplicatedWrite(
+        BackendCaller(peers, 0.1, 0.1), faults, TIMES, plan, 3, counts_newer_as_stored=True, **rules
+    )
+    upload = StreamedUpload(write, "boundary")
+    return upload, upload.open(WriteCandidates(list(slots), iter(handoffs), doubtful))
 
 
 def uploaded(peers, errors, body=BODY, limit=1 << 40, length=None, **options):

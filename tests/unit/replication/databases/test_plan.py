@@ -3,24 +3,24 @@
 import pytest
 
 from objstore.replication.databases.plan import (
-    Fate,
     InSync,
+    PeerStatus,
+    RowState,
     SendFile,
     SendRows,
-    Side,
     may_reclaim,
     may_remove_handoff,
     may_send_rows,
     plan,
 )
-from objstore.wire.shard_range import ShardRange, State
+from objstore.wire.shard_range import ShardRange, ShardState
 
 A, B = "a" * 32, "b" * 32
 T = "1700000000.00000"
 
 
 def planned(local=(20, A), remote=(12, B), point=-1, outgoing=-1, **limits):
-    return plan(Side(*local), Side(*remote), point, outgoing, **{"per_diff": 5, "max_diffs": 4, **limits})
+    return plan(RowState(*local), RowState(*remote), point, outgoing, **{"per_diff": 5, "max_diffs": 4, **limits})
 
 
 @pytest.mark.parametrize(
@@ -66,12 +66,12 @@ def own(state):
     ("own_range", "has_others", "expected"),
     [
         (None, True, True),
-        (own(State.ACTIVE), True, True),
-        (own(State.SHARDING), False, True),
-        (own(State.SHARDING), True, False),
-        (own(State.SHARDED), True, False),
-        (own(State.SHRINKING), True, False),
-        (own(State.SHRUNK), True, False),
+        (own(ShardState.ACTIVE), True, True),
+        (own(ShardState.SHARDING), False, True),
+        (own(ShardState.SHARDING), True, False),
+        (own(ShardState.SHARDED), True, False),
+        (own(ShardState.SHRINKING), True, False),
+        (own(ShardState.SHRUNK), True, False),
     ],
 )
 def test_rows_of_a_sharding_container_stay(own_range, has_others, expected):
@@ -81,14 +81,14 @@ def test_rows_of_a_sharding_container_stay(own_range, has_others, expected):
 @pytest.mark.parametrize(
     ("fates", "primary_count", "handoff_delete", "expected"),
     [
-        ([Fate.CONFIRMED] * 3, 3, 0, True),
-        ([Fate.CONFIRMED] * 2 + [Fate.FAILED], 3, 0, False),
-        ([Fate.CONFIRMED] * 2 + [Fate.BEHIND], 3, 0, False),
-        ([Fate.CONFIRMED] * 2 + [Fate.UNMOUNTED], 3, 0, False),
-        ([Fate.CONFIRMED] * 2 + [Fate.ABSENT], 3, 0, False),
-        ([Fate.CONFIRMED] * 2, 3, 0, False),
-        ([Fate.CONFIRMED] * 2 + [Fate.FAILED], 3, 2, True),
-        ([Fate.CONFIRMED] * 2, 2, 5, True),
+        ([PeerStatus.CONFIRMED] * 3, 3, 0, True),
+        ([PeerStatus.CONFIRMED] * 2 + [PeerStatus.FAILED], 3, 0, False),
+        ([PeerStatus.CONFIRMED] * 2 + [PeerStatus.BEHIND], 3, 0, False),
+        ([PeerStatus.CONFIRMED] * 2 + [PeerStatus.UNMOUNTED], 3, 0, False),
+        ([PeerStatus.CONFIRMED] * 2 + [PeerStatus.ABSENT], 3, 0, False),
+        ([PeerStatus.CONFIRMED] * 2, 3, 0, False),
+        ([PeerStatus.CONFIRMED] * 2 + [PeerStatus.FAILED], 3, 2, True),
+        ([PeerStatus.CONFIRMED] * 2, 2, 5, True),
         ([], 0, 0, False),
     ],
 )
@@ -99,10 +99,10 @@ def test_a_handoff_goes_only_when_the_primaries_have_it(fates, primary_count, ha
 @pytest.mark.parametrize(
     ("fates", "expected"),
     [
-        ([Fate.CONFIRMED, Fate.ABSENT], True),
-        ([Fate.CONFIRMED, Fate.FAILED], False),
-        ([Fate.CONFIRMED, Fate.UNMOUNTED], False),
-        ([Fate.CONFIRMED], False),
+        ([PeerStatus.CONFIRMED, PeerStatus.ABSENT], True),
+        ([PeerStatus.CONFIRMED, PeerStatus.FAILED], False),
+        ([PeerStatus.CONFIRMED, PeerStatus.UNMOUNTED], False),
+        ([PeerStatus.CONFIRMED], False),
     ],
 )
 def test_a_long_deleted_database_goes_only_when_nobody_knows_more(fates, expected):

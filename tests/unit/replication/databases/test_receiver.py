@@ -8,7 +8,7 @@ import pytest
 
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.container.sync_links import linked
-from objstore.db.replication.policy_conflict import Claim, winner
+from objstore.db.replication.policy_conflict import PolicyClaim, winner
 from objstore.db.sync_points import sync_points
 from objstore.runtime import green
 from tests.support.backends import SECRETS, account_server, container_server
@@ -253,7 +253,7 @@ def test_recorded_statuses_of_requests_by_hand(tmp_path):
 
 
 def claim(index, put=1, delete=0, changed=1, count=0):
-    return Claim(index, T(put), T(delete) if delete else "0", T(changed), count)
+    return PolicyClaim(index, T(put), T(delete) if delete else "0", T(changed), count)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore.daemon.pass_ import EVERYTHING, FAILURES, Scope
+from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
 from objstore.db.merge import ContainerRow
 from objstore.http.client.api import request
 from objstore.ring.model import Ring
@@ -310,9 +310,9 @@ def test_scope_narrows_the_jobs(containers):
     node = containers.order()[0][0]
     replicator = containers.replicator(node.id)
     partition = containers.order()[1]
-    assert len(list(replicator.jobs(Scope(devices=frozenset({node.name}), partitions=frozenset({partition}))))) == 1
-    assert not list(replicator.jobs(Scope(devices=frozenset({"other"}))))
-    assert not list(replicator.jobs(Scope(partitions=frozenset({partition + 1}))))
+    assert len(list(replicator.jobs(PassScope(devices=frozenset({node.name}), partitions=frozenset({partition}))))) == 1
+    assert not list(replicator.jobs(PassScope(devices=frozenset({"other"}))))
+    assert not list(replicator.jobs(PassScope(partitions=frozenset({partition + 1}))))
 
 
 def test_handoffs_only_leaves_what_is_at_home_alone(containers):
@@ -343,7 +343,7 @@ def test_databases_of_a_device_that_left_the_ring_move(containers, nodes):
     containers.ring = without_device(containers.ring, leaving)
     replicator = containers.replicator(other)
     for _ in range(2):
-        for job in replicator.jobs(Scope(devices=frozenset({f"sd{leaving}"}))):
+        for job in replicator.jobs(PassScope(devices=frozenset({f"sd{leaving}"}))):
             replicator.run(job)
     assert containers.names_in(0) == containers.names_in(1) == ["only here"]
     assert list((root / f"sd{leaving}").rglob("*.db")) == []

@@ -7,17 +7,17 @@ from contextlib import suppress
 
 import pytest
 
-from objstore.replication.databases.rsync import Rsync
+from objstore.replication.databases.rsync import DatabaseRsync
 from objstore.replication.objects.rsync import RsyncPush
-from objstore.ring.model import Node
+from objstore.ring.model import ReplicaLocation
 from tests.support.cluster import until
 from tests.support.rings import make_device
 
-NODE = Node(make_device(3, ip="10.0.0.1", replication_ip="fe80::1", zone=2, meta="m"), index=0)
+NODE = ReplicaLocation(make_device(3, ip="10.0.0.1", replication_ip="fe80::1", zone=2, meta="m"), index=0)
 
 
 def test_the_command_is_the_recorded_one():
-    command = Rsync("{replication_ip}::container", 10, 3).command("/srv/sdb1/x.tmp", NODE, "id-sdb1")
+    command = DatabaseRsync("{replication_ip}::container", 10, 3).command("/srv/sdb1/x.tmp", NODE, "id-sdb1")
     assert command == [
         "rsync", "--quiet", "--no-motd", "--timeout=10", "--contimeout=3", "--whole-file", "--times", "--",
         "/srv/sdb1/x.tmp", "[fe80::1]::container/sd3/tmp/id-sdb1",
@@ -25,19 +25,19 @@ def test_the_command_is_the_recorded_one():
 
 
 def test_compression_is_for_other_regions():
-    rsync = Rsync("h::m", is_compressed=True)
+    rsync = DatabaseRsync("h::m", is_compressed=True)
     assert "--compress" in rsync.command("s", NODE, "n", is_far=True)
     assert "--compress" not in rsync.command("s", NODE, "n")
 
 
 def test_nobody_listening_is_a_problem_in_words(rsync_program, tmp_path):
     (tmp_path / "file").write_bytes(b"x")
-    problem = Rsync("x", 5, 1).push(["rsync", "--quiet", str(tmp_path / "file"), "rsync://127.0.0.1:1/m/x"])
+    problem = DatabaseRsync("x", 5, 1).push(["rsync", "--quiet", str(tmp_path / "file"), "rsync://127.0.0.1:1/m/x"])
     assert problem.startswith("exit code")
 
 
 def test_a_missing_program_is_a_problem_in_words():
-    assert "No such file" in Rsync("x").push(["/nonexistent/rsync"])
+    assert "No such file" in DatabaseRsync("x").push(["/nonexistent/rsync"])
 
 
 @pytest.fixture
@@ -71,7 +71,7 @@ def _is_listening(port):
 
 def test_a_file_reaches_a_daemon(daemon, tmp_path):
     (tmp_path / "source").write_bytes(b"database")
-    rsync = Rsync(f"{daemon}/container", 10, 5)
+    rsync = DatabaseRsync(f"{daemon}/container", 10, 5)
     assert rsync.push(rsync.command(str(tmp_path / "source"), NODE, "id")) == ""
     assert (tmp_path / "sd3" / "tmp" / "id").read_bytes() == b"database"
 

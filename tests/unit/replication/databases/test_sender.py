@@ -3,11 +3,11 @@
 import pytest
 
 from objstore.db.replication.outbound import local_state
-from objstore.replication.databases.file_transfer import Files
-from objstore.replication.databases.plan import Fate
-from objstore.replication.databases.rsync import Rsync
-from objstore.replication.databases.sender import Limits, Sender
-from objstore.wire.replication.change_tokens import STAMP
+from objstore.replication.databases.file_transfer import DatabaseFileSender
+from objstore.replication.databases.plan import PeerStatus
+from objstore.replication.databases.rsync import DatabaseRsync
+from objstore.replication.databases.sender import DatabaseSender, RowLimits
+from objstore.wire.replication.change_tokens import CHANGE_TOKEN
 from tests.support.backends import POLICIES
 from tests.support.clock import SimClock
 from tests.support.databases import make_account, make_container, row, time_of
@@ -32,7 +32,7 @@ EMPTY = {
 }
 
 
-class FailingRsync(Rsync):
+class FailingRsync(DatabaseRsync):
     def push(self, command, cancelled):
         return "exit code 10: connection refused"
 
@@ -42,7 +42,9 @@ def sent(broker, *answers, rsync=None, headers=(), clock=None, **limits):
     database = broker.database
     database.flush()
     with replica_server(*answers, headers=headers) as (server, place, peers):
-        sender = Sender(peers, Files(peers, rsync), POLICIES, clock or SimClock(), Limits(**limits))
+        sender = DatabaseSender(
+            peers, DatabaseFileSender(peers, rsync), POLICIES, clock or SimClock(), RowLimits(**limits)
+        )
         state = database.read(lambda connection: local_state(connection, database.location.datadir))
         report = sender.send(database, state, place)
     asked = [
@@ -57,7 +59,7 @@ def test_a_file_goes_in_band_where_rsync_fails(tmp_path):
     answers = [(404, b""), (202, b""), (204, b"")]
     report, asked, requests = sent(broker, *answers, rsync=FailingRsync("h::m"))
     assert asked == ["sync", "REPLICATE", "complete_rsync"]
-    assert (report.fate, report.files) == (Fate.BEHIND, 1)
+    assert (report.fate, report.files) == (PeerStatus.BEHIND, 1)
     piece = requests[1]
     assert piece.headers["x-backend-db-file"] == requests[2].call[1] == broker.info().id
     assert piece.headers["x-backend-db-offset"] == "0"
@@ -70,7 +72,7 @@ def test_a_peer_that_takes_no_file_is_given_an_empty_database_and_rows(tmp_path)
     answers = [(404, b""), (400, b"Malformed JSON"), (201, b""), (200, EMPTY), (202, b"")]
     report, asked, requests = sent(broker, *answers)
     assert asked == ["sync", "REPLICATE", "PUT", "sync", "merge_items", "merge_syncs"]
-    assert (report.fate, report.rows) == (Fate.CONFIRMED, 2)
+    assert (report.fate, report.rows) == (PeerStatus.CONFIRMED, 2)
     assert requests[2].path == "/sdb3/7/AUTH_v/c"
     assert requests[2].headers["x-backend-storage-policy-index"] == "2"
     assert requests[2].headers["x-timestamp"] == NOW
@@ -82,7 +84,7 @@ def test_an_account_is_given_the_same_way(tmp_path):
     report, asked, requests = sent(broker, (404, b""), (500, b""), (201, b""), (200, info))
     assert asked == ["sync", "REPLICATE", "PUT", "sync"]
     assert requests[2].path == "/sdb3/7/AUTH_v"
-    assert report.fate is Fate.CONFIRMED
+    assert report.fate is PeerStatus.CONFIRMED
 
 
 def test_a_peer_far_behind_that_takes_no_file_gets_rows(tmp_path):
@@ -91,7 +93,7 @@ def test_a_peer_far_behind_that_takes_no_file_gets_rows(tmp_path):
     answers = [(200, EMPTY), (400, b""), (202, b"")]
     report, asked, _ = sent(broker, *answers, per_diff=5, max_diffs=2)
     assert asked == ["sync", "REPLICATE", "merge_items", "merge_items"]
-    assert (report.fate, report.rows) == (Fate.BEHIND, 10)
+    assert (report.fate, report.rows) == (PeerStatus.BEHIND, 10)
 
 
 class SlowClock(SimClock):
@@ -110,9 +112,9 @@ class SlowClock(SimClock):
 @pytest.mark.parametrize(
     ("headers", "clock", "expected"),
     [
-        pytest.param([(STAMP, "")], SimClock(), [3, 6, 12, 9], id="a quick server of ours"),
-        pytest.param([(STAMP, "")], SlowClock(), [3] * 10, id="a slow one"),
-        pytest.param([(STAMP, "")], SlowClock(quick_looks=4), [3, 6, 12, 6, 3], id="one that has become slow"),
+        pytest.param([(CHANGE_TOKEN, "")], SimClock(), [3, 6, 12, 9], id="a quick server of ours"),
+        pytest.param([(CHANGE_TOKEN, "")], SlowClock(), [3] * 10, id="a slow one"),
+        pytest.param([(CHANGE_TOKEN, "")], SlowClock(quick_looks=4), [3, 6, 12, 6, 3], id="one that has become slow"),
         pytest.param([], SimClock(), [3] * 10, id="somebody else's"),
     ],
 )
@@ -127,7 +129,7 @@ def test_a_quick_server_of_ours_gets_more_rows_at_once(tmp_path, headers, clock,
 @pytest.mark.parametrize("answers", [[(507, b"")], [(404, b""), (507, b"")]], ids=["at once", "for the file"])
 def test_a_peer_whose_disk_is_away_is_known_as_such(tmp_path, answers):
     report, _, _ = sent(make_container(tmp_path), *answers)
-    assert report.fate is Fate.UNMOUNTED
+    assert report.fate is PeerStatus.UNMOUNTED
 
 
 def test_no_copy_is_left_behind(tmp_path):

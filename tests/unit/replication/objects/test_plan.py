@@ -4,16 +4,16 @@ import pytest
 
 from objstore.core.timestamp import Timestamp
 from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
-from objstore.ring.model import Node
-from objstore.storage.files.replica import Replica, Times
+from objstore.ring.model import ReplicaLocation
+from objstore.storage.files.replica import ObjectReplica, ObjectTimestamps
 from tests.support.rings import make_device
 
-NODES = tuple(Node(make_device(number), index=number) for number in range(3))
+NODES = tuple(ReplicaLocation(make_device(number), index=number) for number in range(3))
 A, B = "a" * 32, "b" * 32
 
 
 def replica(hash_hex):
-    return Replica(hash_hex, Times(Timestamp(1)), ("0000000000.00001.data",))
+    return ObjectReplica(hash_hex, ObjectTimestamps(Timestamp(1)), ("0000000000.00001.data",))
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.ring.builder.plan import ROOT, Plan, whole_targets
+from objstore.ring.builder.plan import ROOT, TierPlan, whole_targets
 from tests.support.rings import make_device
 
 
@@ -13,7 +13,7 @@ def plan_of(weights, *, replicas=3, overload=0.0, zones=None, regions=None):
         )
         for n, weight in enumerate(weights)
     ]
-    return Plan(devices, replicas, overload)
+    return TierPlan(devices, replicas, overload)
 
 
 def device_shares(plan):

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from objstore.ring.builder.plan import Plan, whole_targets
+from objstore.ring.builder.plan import TierPlan, whole_targets
 from objstore.ring.builder.sampling import Sampler
 from tests.support.rings import make_device
 
@@ -20,7 +20,7 @@ def test_targets_are_met_and_every_tier_gets_its_share_rounded(replicas, seed):
         make_device(n, region=n % 2 + 1, zone=n % 3, ip=f"h{n % 7}", weight=random.choice([1.0, 3.0, 10.0]))
         for n in range(40)
     ]
-    plan = Plan(devices, replicas)
+    plan = TierPlan(devices, replicas)
     targets = whole_targets(plan, PARTITIONS, int(replicas * PARTITIONS), lambda number: 0)
     totals = Counter()
     for sample in Sampler(plan, targets, random).samples(PARTITIONS):

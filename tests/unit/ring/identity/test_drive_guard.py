@@ -11,7 +11,7 @@ import pytest
 
 from objstore.ring.formats.ring_file import save
 from objstore.ring.identity.drive_guard import DriveGuard
-from objstore.ring.identity.drive_label import Label, read_labels, write_label
+from objstore.ring.identity.drive_label import DriveLabel, read_labels, write_label
 from objstore.ring.identity.places import RELOAD_S, LivePlaces
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
@@ -46,16 +46,22 @@ def node(tmp_path):
 @pytest.mark.parametrize(
     "ring, label, problem",
     [
-        pytest.param("object", Label.of(OURS, HERE), "", id="its own"),
-        pytest.param("object", Label.of(OURS, make_device(0, ip="10.9.9.9", device="old")), "", id="after set_info"),
-        pytest.param("object", Label.of(OURS, make_device(7, ip="10.0.0.1", device="d1")), "", id="after a new ring"),
-        pytest.param("object-9", Label.of(OURS, THERE), "", id="of a ring that is gone"),
-        pytest.param("object", Label.of(OURS, SIBLING), "another drive's place", id="another drive of the node"),
-        pytest.param("object", Label.of(OURS, THERE), "another drive's place", id="the same name on another node"),
-        pytest.param("object", Label.of(OURS, make_device(7)), "another drive's place", id="a retired drive"),
-        pytest.param("account", Label.of(OURS, ELSEWHERE), "another drive's place", id="a drive for accounts"),
-        pytest.param("object", Label.of("b" * 16, HERE), "another cluster", id="the same place in another cluster"),
-        pytest.param("account", Label.of("b" * 16, HERE), "another cluster", id="another cluster's accounts"),
+        pytest.param("object", DriveLabel.of(OURS, HERE), "", id="its own"),
+        pytest.param(
+            "object", DriveLabel.of(OURS, make_device(0, ip="10.9.9.9", device="old")), "", id="after set_info"
+        ),
+        pytest.param(
+            "object", DriveLabel.of(OURS, make_device(7, ip="10.0.0.1", device="d1")), "", id="after a new ring"
+        ),
+        pytest.param("object-9", DriveLabel.of(OURS, THERE), "", id="of a ring that is gone"),
+        pytest.param("object", DriveLabel.of(OURS, SIBLING), "another drive's place", id="another drive of the node"),
+        pytest.param("object", DriveLabel.of(OURS, THERE), "another drive's place", id="the same name on another node"),
+        pytest.param("object", DriveLabel.of(OURS, make_device(7)), "another drive's place", id="a retired drive"),
+        pytest.param("account", DriveLabel.of(OURS, ELSEWHERE), "another drive's place", id="a drive for accounts"),
+        pytest.param(
+            "object", DriveLabel.of("b" * 16, HERE), "another cluster", id="the same place in another cluster"
+        ),
+        pytest.param("account", DriveLabel.of("b" * 16, HERE), "another cluster", id="another cluster's accounts"),
     ],
 )
 def test_a_label_decides_and_is_updated_only_if_it_is_accepted(node, ring, label, problem):
@@ -64,7 +70,7 @@ def test_a_label_decides_and_is_updated_only_if_it_is_accepted(node, ring, label
     if problem:
         assert problem in found and read_labels(node.drive) == {ring: label}
     else:
-        assert found == "" and read_labels(node.drive)["object"] == Label.of(OURS, HERE)
+        assert found == "" and read_labels(node.drive)["object"] == DriveLabel.of(OURS, HERE)
 
 
 @pytest.mark.parametrize("text", [b"", b"one two\n", b"\xff" * 100, b"a d1 x b c\n"])
@@ -72,7 +78,7 @@ def test_a_damaged_label_is_written_again(node, text):
     (node.drive / "identity").mkdir()
     (node.drive / "identity" / "object").write_bytes(text)
     assert node.guard().problem("d1") == ""
-    assert read_labels(node.drive) == {"object": Label.of(OURS, HERE)}
+    assert read_labels(node.drive) == {"object": DriveLabel.of(OURS, HERE)}
 
 
 def test_a_drive_that_cannot_be_labelled_is_still_used(node):
@@ -96,7 +102,7 @@ def test_an_unlabelled_drive_with_foreign_data_is_sampled_once(node):
 
 
 def test_a_drive_is_judged_again_when_the_rings_change(node):
-    write_label(Fs(), node.drive, "object", Label.of(OURS, THERE))
+    write_label(Fs(), node.drive, "object", DriveLabel.of(OURS, THERE))
     guard = node.guard()
     assert guard.problem("d1")
     write_ring(node.etc, "object", make_device(0), SIBLING, make_device(2, ip="10.0.0.1", device="d1"))
@@ -110,7 +116,7 @@ def test_drives_are_those_in_the_rings_and_those_that_were(node):
     shutil.copytree(node.drive, node.root / "backup")
     for name, cluster, ip in (("left", OURS, "10.0.0.1"), ("spare", OURS, "10.0.0.2"), ("theirs", "b", "10.0.0.1")):
         (node.root / name).mkdir()
-        write_label(Fs(), node.root / name, "object", Label.of(cluster, make_device(9, ip=ip, device=name)))
+        write_label(Fs(), node.root / name, "object", DriveLabel.of(cluster, make_device(9, ip=ip, device=name)))
     names = ["d1", "d2", "left", "spare", "theirs", "backup", "photos"]
     assert list(filter(guard.is_drive, names)) == ["d1", "d2", "left"]
     assert list(filter(node.guard("10.7.7.7").is_drive, names)) == ["d1", "d2", "left", "spare", "photos"]

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.runtime import green
-from objstore.runtime.concurrency.bounded_map import several
+from objstore.runtime.concurrency.bounded_map import bounded_map
 
 
 def test_results_stand_in_the_order_of_the_items_and_few_run_at_once():
@@ -16,12 +16,12 @@ def test_results_stand_in_the_order_of_the_items_and_few_run_at_once():
         running[0] -= 1
         return item * 2
 
-    assert several(3, work, list(range(20))) == [item * 2 for item in range(20)]
+    assert bounded_map(3, work, list(range(20))) == [item * 2 for item in range(20)]
     assert most[0] == 3
 
 
 def test_nothing_is_nothing():
-    assert several(3, lambda item: item, []) == []
+    assert bounded_map(3, lambda item: item, []) == []
 
 
 def test_the_first_error_is_raised_and_the_rest_not_begun():
@@ -34,7 +34,7 @@ def test_the_first_error_is_raised_and_the_rest_not_begun():
             raise ValueError("one")
 
     with pytest.raises(ValueError, match="one"):
-        several(2, work, list(range(50)))
+        bounded_map(2, work, list(range(50)))
     assert len(begun) < 6
 
 
@@ -47,7 +47,7 @@ def test_who_is_killed_leaves_nobody_working():
         finally:
             ended.append(item)
 
-    task = green.spawn(several, 2, work, [1, 2, 3])
+    task = green.spawn(bounded_map, 2, work, [1, 2, 3])
     green.sleep(0)
     green.sleep(0)
     task.kill()

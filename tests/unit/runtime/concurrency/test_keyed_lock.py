@@ -4,11 +4,11 @@ import pytest
 
 from objstore.core.errors import LockTimeout
 from objstore.runtime import green
-from objstore.runtime.concurrency.keyed_lock import Gates
+from objstore.runtime.concurrency.keyed_lock import KeyedLock
 
 
 def test_green_threads_pass_one_after_the_other_in_order():
-    gates, passed = Gates(), []
+    gates, passed = KeyedLock(), []
 
     def go(name):
         with gates.held("key", 5):
@@ -24,13 +24,13 @@ def test_green_threads_pass_one_after_the_other_in_order():
 
 
 def test_other_keys_do_not_wait():
-    gates = Gates()
+    gates = KeyedLock()
     with gates.held("one", 5), gates.held("two", 0):
         pass
 
 
 def test_wait_ends_at_its_deadline_and_the_gate_opens_for_others():
-    gates = Gates()
+    gates = KeyedLock()
     with gates.held("key", 5):
         with pytest.raises(LockTimeout):
             gates.enter("key", 0.001)
@@ -39,7 +39,7 @@ def test_wait_ends_at_its_deadline_and_the_gate_opens_for_others():
 
 
 def test_gate_that_is_left_by_an_error_is_open():
-    gates = Gates()
+    gates = KeyedLock()
     with pytest.raises(ValueError), gates.held("key", 5):
         raise ValueError
     with gates.held("key", 0):
@@ -48,7 +48,7 @@ def test_gate_that_is_left_by_an_error_is_open():
 
 @pytest.mark.parametrize("is_let_in", [False, True], ids=["in line", "just let in"])
 def test_killed_waiter_leaves_the_gate_to_the_next(is_let_in):
-    gates, passed = Gates(), []
+    gates, passed = KeyedLock(), []
 
     def go(name):
         with gates.held("key", 5):

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.runtime import green
-from objstore.runtime.concurrency.single_flight import GivenUp, SingleFlight
+from objstore.runtime.concurrency.single_flight import FlightAborted, SingleFlight
 
 
 class Question:
@@ -52,7 +52,7 @@ def test_whoever_is_killed_takes_nobody_along():
     first, *others = ask_together(flight, question)
     first.kill()
     for task in others:
-        with pytest.raises(GivenUp):
+        with pytest.raises(FlightAborted):
             task.join()
     question.answer.set("yes")
     assert flight.run("k", question) == "yes"

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from objstore.runtime import green
-from objstore.runtime.concurrency.time_slice import AT_A_TIME, each_of, json_of
+from objstore.runtime.concurrency.time_slice import ROWS_PER_SLICE, yielding_json_loads, yielding_map
 
 
 @pytest.fixture
@@ -24,16 +24,16 @@ def turns():
 
 
 def test_json_with_many_objects(turns):
-    rows = [{"name": f"o{number}", "deleted": 0} for number in range(10 * AT_A_TIME)]
-    assert json_of(json.dumps(["merge_items", rows]).encode()) == ["merge_items", rows]
+    rows = [{"name": f"o{number}", "deleted": 0} for number in range(10 * ROWS_PER_SLICE)]
+    assert yielding_json_loads(json.dumps(["merge_items", rows]).encode()) == ["merge_items", rows]
     assert len(turns) >= 10
 
 
 def test_many_items(turns):
-    assert each_of(str, range(10 * AT_A_TIME)) == [str(number) for number in range(10 * AT_A_TIME)]
+    assert yielding_map(str, range(10 * ROWS_PER_SLICE)) == [str(number) for number in range(10 * ROWS_PER_SLICE)]
     assert len(turns) >= 9
 
 
 def test_an_error_is_that_of_json():
     with pytest.raises(json.JSONDecodeError):
-        json_of(b'[{"name": ')
+        yielding_json_loads(b'[{"name": ')

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from objstore.runtime import green
-from objstore.runtime.concurrency.watch import Signal, Watch, compact, wait_any_readable
+from objstore.runtime.concurrency.watch import ManualWatch, Watch, compact, wait_any_readable
 from tests.support.http import wait_until
 
 
@@ -443,7 +443,7 @@ def test_a_peer_that_closes_ends_the_wait_for_any(three):
 
 
 def test_a_signal_wakes_who_waits_for_it_and_the_next_who_would():
-    signal = Signal()
+    signal = ManualWatch()
     green.call_after(0.01, signal.tell)
     assert wait_any_readable([signal], later())
     signal.tell()
@@ -452,16 +452,16 @@ def test_a_signal_wakes_who_waits_for_it_and_the_next_who_would():
 
 def test_nobody_tells(pair):
     _, _, watch = pair
-    for watches in ([Signal()], [Signal(), watch], [watch, Signal()]):
+    for watches in ([ManualWatch()], [ManualWatch(), watch], [watch, ManualWatch()]):
         assert not wait_any_readable(watches, soon())
 
 
 def test_a_signal_among_sockets(pair):
     _, right, watch = pair
-    signal = Signal()
+    signal = ManualWatch()
     green.call_after(0.01, signal.tell)
     assert wait_any_readable([watch, signal], later())
     assert (watch.is_readable, signal.is_readable) == (False, True)
     green.spawn(right.send, b"a")
-    assert wait_any_readable([watch, Signal()], later())
+    assert wait_any_readable([watch, ManualWatch()], later())
     assert watch.is_readable

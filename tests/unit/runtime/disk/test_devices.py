@@ -5,7 +5,7 @@ import os
 import pytest
 
 from objstore.core.errors import DeviceUnavailable, InsufficientStorage
-from objstore.runtime.disk.devices import MEASURE_AGAIN_S, NO_RESERVE, Devices, Reserve, Room
+from objstore.runtime.disk.devices import FREE_SPACE_CACHE_S, NO_RESERVE, Devices, FreeSpaceTracker, Reserve
 from tests.support.clock import SimClock
 
 
@@ -153,33 +153,33 @@ class TestRoom:
         return status.f_bavail * status.f_frsize
 
     def test_what_was_taken_is_not_free_any_more(self, tmp_path, clock):
-        room, half = Room(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
+        room, half = FreeSpaceTracker(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
         room.take(str(tmp_path), half)
         with pytest.raises(InsufficientStorage, match="fallocate_reserve"):
             room.take(str(tmp_path), half)
 
     def test_only_asking_takes_nothing(self, tmp_path, clock):
-        room, half = Room(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
+        room, half = FreeSpaceTracker(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
         for _ in range(3):
             room.check(str(tmp_path), half)
 
     def test_the_file_system_is_asked_again_after_a_while(self, tmp_path, clock):
-        room, half = Room(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
+        room, half = FreeSpaceTracker(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
         room.take(str(tmp_path), half)
-        clock.advance(MEASURE_AGAIN_S)
+        clock.advance(FREE_SPACE_CACHE_S)
         room.take(str(tmp_path), half)
 
     def test_a_refused_upload_takes_nothing(self, tmp_path, clock):
-        room, free = Room(Reserve(1), clock.monotonic), self.free(tmp_path)
+        room, free = FreeSpaceTracker(Reserve(1), clock.monotonic), self.free(tmp_path)
         with pytest.raises(InsufficientStorage):
             room.take(str(tmp_path), free * 2)
         room.take(str(tmp_path), free // 2)
 
     def test_devices_are_measured_each_for_itself(self, tmp_path, clock):
-        room, half = Room(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
+        room, half = FreeSpaceTracker(Reserve(1), clock.monotonic), self.free(tmp_path) * 6 // 10
         (tmp_path / "other").mkdir()
         room.take(str(tmp_path), half)
         room.take(str(tmp_path / "other"), half)
 
     def test_no_reserve_asks_nothing(self, tmp_path):
-        Room(NO_RESERVE).take(str(tmp_path / "missing"), 1 << 60)
+        FreeSpaceTracker(NO_RESERVE).take(str(tmp_path / "missing"), 1 << 60)

@@ -10,7 +10,7 @@ from objstore.core.errors import DeviceUnavailable
 from objstore.runtime import green
 from objstore.runtime.disk import device_threads, drive_health, failed_drives
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.runtime.disk.drive_health import Drives
+from objstore.runtime.disk.drive_health import DriveBreakers
 
 TICK_S = 0.01
 NEVER_S = 600.0
@@ -22,7 +22,7 @@ class Node:
     def __init__(self, root, monkeypatch):
         for name in ("a", "b", "c", "d", "cache"):
             (root / name).mkdir()
-        self.root, self.drives = root, Drives()
+        self.root, self.drives = root, DriveBreakers()
         self.hung, self.errors, self.healed = set(), {}, threading.Event()
         monkeypatch.setattr(drive_health, "TICK_S", TICK_S)
         monkeypatch.setattr(drive_health, "PROBE_INTERVAL_S", TICK_S)

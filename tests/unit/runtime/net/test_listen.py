@@ -3,7 +3,7 @@ import socket
 import pytest
 
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.net.listen import CannotListen, is_free, listen, shown
+from objstore.runtime.net.listen import CannotListen, format_address, is_free, listen
 
 
 def test_a_taken_port_is_told_from_other_errors():
@@ -35,8 +35,8 @@ def test_sockets_are_non_blocking_and_may_not_be_shared_by_reuseport():
 
 
 def test_addresses_are_shown_as_urls_have_them():
-    assert shown(("::1", 80)) == "[::1]:80"
-    assert shown(("127.0.0.1", 80)) == "127.0.0.1:80"
+    assert format_address(("::1", 80)) == "[::1]:80"
+    assert format_address(("127.0.0.1", 80)) == "127.0.0.1:80"
 
 
 def test_loopback_is_an_address_of_this_host_unless_one_address_is_bound():

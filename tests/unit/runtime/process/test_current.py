@@ -23,8 +23,8 @@ def test_a_service_manager_that_is_gone_is_no_error(tmp_path, monkeypatch):
 
 
 def test_a_user_that_does_not_exist_cannot_be_become():
-    with pytest.raises(current.CannotBecome, match="nobody-of-that-name"):
-        current.become("nobody-of-that-name")
+    with pytest.raises(current.CannotDropPrivileges, match="nobody-of-that-name"):
+        current.drop_privileges("nobody-of-that-name")
 
 
 def test_the_foreground_hears_lines_and_the_exit_code(tmp_path):

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from objstore.runtime.process.pid_files import PidFile, pids_in
-from objstore.runtime.process.table import OurProcess, indexed, look, ours, root_of
+from objstore.runtime.process.table import ProcessInfo, indexed, objstore_processes, read_process, root_of
 
 TITLED = (
     "import sys; from setproctitle import setproctitle; setproctitle(sys.argv[1]); print(flush=True); sys.stdin.read()"
@@ -69,14 +69,14 @@ def test_what_pid_files_say(tmp_path, file):
 
 
 def test_a_process_as_it_is():
-    me = look(os.getpid())
+    me = read_process(os.getpid())
     assert me is not None and me.parent_pid == os.getppid() and me.age_s >= 0
-    assert look(1 << 22) is None
+    assert read_process(1 << 22) is None
 
 
 def test_our_processes_are_found_by_their_titles():
     with process("objstore object-auditor - /etc/x.conf") as child, process("something objstore") as other:
-        found = indexed(ours())
+        found = indexed(objstore_processes())
         assert found[child.pid].role == "object-auditor"
         assert other.pid not in found
 
@@ -90,5 +90,7 @@ def test_one_that_has_ended_and_was_not_waited_for_is_gone(file):
 
 
 def test_a_worker_belongs_to_the_process_it_descends_from():
-    table = indexed(OurProcess(pid, parent, 0.0, ("objstore", "x")) for pid, parent in ((5, 1), (6, 5), (7, 6), (9, 9)))
+    table = indexed(
+        ProcessInfo(pid, parent, 0.0, ("objstore", "x")) for pid, parent in ((5, 1), (6, 5), (7, 6), (9, 9))
+    )
     assert [root_of(table[pid], table).pid for pid in (5, 6, 7, 9)] == [5, 5, 5, 9]

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from objstore.runtime.net.listen import listen
-from objstore.runtime.process.control import NotRunning, ask
+from objstore.runtime.process.control import NotRunning, send_command
 
 PATIENCE_S = 15.0
 
@@ -65,7 +65,7 @@ class Supervised:
         return (self.directory / "output").read_text()
 
     def status(self):
-        return ask(self.directory, {"do": "status"})["processes"]
+        return send_command(self.directory, {"do": "status"})["processes"]
 
     def pids(self):
         return [row["pid"] for row in self.status()]
@@ -166,7 +166,7 @@ def test_no_connection_is_refused_while_reloading(supervised):
 
 def test_a_reload_of_one_node_leaves_the_others_alone(supervised):
     old = supervised.start().ready().pids()
-    assert ask(supervised.directory, {"do": "reload", "node": "-"}) == {"ok": True}
+    assert send_command(supervised.directory, {"do": "reload", "node": "-"}) == {"ok": True}
     until(lambda: not any(is_alive(pid) for pid in old[1:3]), "old web workers gone")
     until(lambda: len(supervised.pids()) == 4, "new web workers")
     assert old[3] in supervised.pids()
@@ -175,26 +175,28 @@ def test_a_reload_of_one_node_leaves_the_others_alone(supervised):
 def test_a_reload_of_a_wrong_configuration_changes_nothing(supervised):
     old = supervised.start().ready().pids()
     (supervised.directory / "broken").touch()
-    assert ask(supervised.directory, {"do": "reload"}) == {"ok": False, "error": "broken on purpose"}
+    assert send_command(supervised.directory, {"do": "reload"}) == {"ok": False, "error": "broken on purpose"}
     assert "reload refused: broken on purpose" in supervised.said()
     assert supervised.pids() == old
 
 
 def test_a_node_held_down_refuses_connections_until_it_is_started(supervised):
     pid = supervised.start().ready().pids()[3]
-    reply = ask(supervised.directory, {"do": "stop-node", "node": "n1", "kill": True})
+    reply = send_command(supervised.directory, {"do": "stop-node", "node": "n1", "kill": True})
     assert reply == {"ok": True, "pids": [pid]}
     until(lambda: not is_alive(pid), "killed")
     assert supervised.talk(supervised.store) is None
     assert supervised.status()[3]["state"] == "held"
-    until(lambda: ask(supervised.directory, {"do": "start-node", "node": "n1"})["ok"], "started")
+    until(lambda: send_command(supervised.directory, {"do": "start-node", "node": "n1"})["ok"], "started")
     assert until(lambda: supervised.talk(supervised.store), "answers")[:2] == ["store", "n1"]
 
 
 def test_what_is_asked_wrongly_is_refused_with_a_reason(supervised):
     supervised.start().ready()
-    assert "no node 'n9'; there are n1" in ask(supervised.directory, {"do": "stop-node", "node": "n9"})["error"]
-    assert "expected one of status" in ask(supervised.directory, {"do": "dance"})["error"]
+    assert (
+        "no node 'n9'; there are n1" in send_command(supervised.directory, {"do": "stop-node", "node": "n9"})["error"]
+    )
+    assert "expected one of status" in send_command(supervised.directory, {"do": "dance"})["error"]
 
 
 def test_a_taken_port_is_said_with_the_setting_it_came_from(supervised):

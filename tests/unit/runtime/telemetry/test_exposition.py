@@ -2,11 +2,11 @@
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from objstore.runtime.telemetry.exposition import LINES_AT_ONCE, Definition, Family, text
+from objstore.runtime.telemetry.exposition import LINES_AT_ONCE, MetricDefinition, MetricFamily, text
 
-COUNTER = Definition("objstore_x_total", "counter", "So many.", ("a", "b"))
-GAUGE = Definition("objstore_y_bytes", "gauge", 'A \\ and a "quote".')
-HISTOGRAM = Definition("objstore_z_seconds", "histogram", "How long.", ("a",))
+COUNTER = MetricDefinition("objstore_x_total", "counter", "So many.", ("a", "b"))
+GAUGE = MetricDefinition("objstore_y_bytes", "gauge", 'A \\ and a "quote".')
+HISTOGRAM = MetricDefinition("objstore_z_seconds", "histogram", "How long.", ("a",))
 
 
 def parsed(*families, **options):
@@ -15,7 +15,7 @@ def parsed(*families, **options):
 
 
 def test_each_kind_as_prometheus_reads_it():
-    counter, gauge, histogram = Family(COUNTER), Family(GAUGE), Family(HISTOGRAM)
+    counter, gauge, histogram = MetricFamily(COUNTER), MetricFamily(GAUGE), MetricFamily(HISTOGRAM)
     counter.add(5, 'x"\n', "y")
     gauge.add(1.5)
     histogram.add_histogram((0.5, 2.0), (3, 0, 1), 7.25, "v")
@@ -33,11 +33,11 @@ def test_each_kind_as_prometheus_reads_it():
 
 
 def test_a_metric_without_numbers_is_left_out():
-    assert text([Family(GAUGE)]) == b""
+    assert text([MetricFamily(GAUGE)]) == b""
 
 
 def test_others_may_run_every_few_lines():
-    counter, pauses = Family(COUNTER), []
+    counter, pauses = MetricFamily(COUNTER), []
     for number in range(10 * LINES_AT_ONCE):
         counter.add(number, str(number), "")
     assert len(parsed(counter, pause=lambda: pauses.append(1))["objstore_x"].samples) == 10 * LINES_AT_ONCE

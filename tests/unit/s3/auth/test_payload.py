@@ -6,7 +6,7 @@ import io
 import pytest
 
 from objstore.core.errors import BadRequest
-from objstore.s3.auth.payload import Chunks, ChunkSigner, Payload
+from objstore.s3.auth.payload import AwsChunkedReader, ChunkSigner, Payload
 from objstore.s3.auth.signature_v4 import signing_key
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
@@ -44,7 +44,7 @@ OURS = Signer("id", SECRET).chunks(1369353600)
 def payload(framed, size, *, seed=SEED, is_signed=True, trailing=None):
     signer = ChunkSigner(signing_key(SECRET, "20130524", "us-east-1"), STAMP, SCOPE, seed) if is_signed else None
     source = io.BytesIO(framed)
-    return Payload(source, size=size, trailing=trailing, chunks=Chunks(source, signer))
+    return Payload(source, size=size, trailing=trailing, chunks=AwsChunkedReader(source, signer))
 
 
 def read(found):

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.core.http.headers import environ_key
-from objstore.s3.auth.signature_v2 import Claim, claim_of_header, claim_of_query, signature, string_to_sign
+from objstore.s3.auth.signature_v2 import ClaimV2, claim_of_header, claim_of_query, signature, string_to_sign
 from objstore.s3.protocol.errors import S3Error
 from tests.s3.signing import Signer
 
@@ -55,14 +55,14 @@ def test_a_request_is_signed_as_in_awss_examples(method, target, headers, expect
     path, _, query = target.partition("?")
     environ = {environ_key(name): value for name, value in headers.items()}
     environ |= {"REQUEST_METHOD": method, "QUERY_STRING": query}
-    assert signature(SECRET, string_to_sign(Claim(KEY_ID, ""), environ, path)) == expected
+    assert signature(SECRET, string_to_sign(ClaimV2(KEY_ID, ""), environ, path)) == expected
     ours = Signer(KEY_ID, SECRET).header_v2(method, target, headers, 0)
     assert ours == {"authorization": f"AWS {KEY_ID}:{expected}"}
 
 
 @pytest.mark.parametrize(("text", "key_id"), [("AWS id:sig", "id"), ("AWS admin:admin:sig", "admin:admin")])
 def test_who_signs(text, key_id):
-    assert claim_of_header(text) == Claim(key_id, "sig")
+    assert claim_of_header(text) == ClaimV2(key_id, "sig")
 
 
 @pytest.mark.parametrize("text", ["AWS id", "AWS :sig", "AWS id:"])
@@ -74,6 +74,6 @@ def test_a_header_that_cannot_be_read(text):
 @pytest.mark.parametrize("missing", ["AWSAccessKeyId", "Signature", "Expires"])
 def test_a_url_that_lacks_something(missing):
     parameters = {"AWSAccessKeyId": "id", "Signature": "sig", "Expires": "1"}
-    assert claim_of_query(parameters) == Claim("id", "sig", "1")
+    assert claim_of_query(parameters) == ClaimV2("id", "sig", "1")
     with pytest.raises(S3Error):
         claim_of_query(parameters | {missing: ""})

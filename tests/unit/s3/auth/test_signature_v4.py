@@ -8,7 +8,7 @@ import pytest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import wsgi_of
 from objstore.s3.auth import signature_v4
-from objstore.s3.auth.signature_v4 import Claim, claim_of_header, claim_of_query
+from objstore.s3.auth.signature_v4 import ClaimV4, claim_of_header, claim_of_query
 from objstore.s3.protocol.errors import S3Error
 from tests.s3.signing import Signer
 
@@ -37,7 +37,7 @@ def environ_of(method, target, headers):
 
 
 def signature_of(method, target, headers, content):
-    claim = Claim(KEY_ID, STAMP[:8], "us-east-1", tuple(sorted(headers)), "", STAMP)
+    claim = ClaimV4(KEY_ID, STAMP[:8], "us-east-1", tuple(sorted(headers)), "", STAMP)
     canonical = signature_v4.canonical_request(claim, environ_of(method, target, headers), content)
     return signature_v4.signature(SECRET, claim, signature_v4.string_to_sign(claim, canonical))
 
@@ -111,13 +111,13 @@ def test_the_parameters_as_they_are_signed(query, canonical):
     ],
 )
 def test_a_path_is_signed_as_it_is_and_encoded_once(path, canonical):
-    claim = Claim(KEY_ID, STAMP[:8], "us-east-1", ("host",), "", STAMP)
+    claim = ClaimV4(KEY_ID, STAMP[:8], "us-east-1", ("host",), "", STAMP)
     assert signature_v4.canonical_request(claim, environ_of("GET", path, HOST), EMPTY).split("\n")[1] == canonical
 
 
 def test_blanks_of_a_header_count_once():
     headers = HOST | {"x-amz-meta-a": " a   b \t c "}
-    claim = Claim(KEY_ID, STAMP[:8], "us-east-1", tuple(headers), "", STAMP)
+    claim = ClaimV4(KEY_ID, STAMP[:8], "us-east-1", tuple(headers), "", STAMP)
     assert "x-amz-meta-a:a b c\n" in signature_v4.canonical_request(claim, environ_of("GET", "/", headers), EMPTY)
 
 
@@ -135,7 +135,7 @@ CREDENTIAL = f"{KEY_ID}/20130524/us-east-1/s3/aws4_request"
 )
 def test_what_an_authorization_header_says(authorization, key_id):
     claim = claim_of_header(authorization, {"HTTP_X_AMZ_DATE": STAMP})
-    assert claim == Claim(key_id, "20130524", "us-east-1", ("host", "x-amz-date"), "ab", STAMP)
+    assert claim == ClaimV4(key_id, "20130524", "us-east-1", ("host", "x-amz-date"), "ab", STAMP)
 
 
 def test_a_date_header_says_when_as_well():
@@ -186,7 +186,7 @@ def test_a_key_id_of_any_script_is_the_same_in_a_url_and_in_a_header():
     [(HOST, ("x-amz-date",)), (HOST | {"x-amz-meta-a": "1"}, ("host",)), (HOST | {"x-amz-acl": "private"}, ("host",))],
 )
 def test_what_s3_acts_on_has_to_be_signed(headers, signed):
-    claim = Claim(KEY_ID, STAMP[:8], "us-east-1", signed, "", STAMP)
+    claim = ClaimV4(KEY_ID, STAMP[:8], "us-east-1", signed, "", STAMP)
     with pytest.raises(S3Error) as caught:
         signature_v4.canonical_request(claim, environ_of("GET", "/", headers), EMPTY)
     assert caught.value.code == "AccessDenied"

@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 import pytest
 
 from objstore.http.wsgi.response import Response
-from objstore.s3.operations.listings import Page
+from objstore.s3.operations.listings import ObjectPage
 from objstore.s3.protocol.documents import NAMESPACE
 from objstore.s3.protocol.rows import plain_objects
 from tests.support.storage_nodes import StorageNodes
@@ -81,7 +81,7 @@ def test_pages_of_container_servers_are_read_in_the_quick_way(tmp_path):
         odd = client.get("/v1/AUTH_a/c", query="format=json").body.decode()
     plain = plain_objects(text)
     assert plain.names == names
-    assert [column[1:] for column in Page(odd, 10, is_encoded=False).objects] == list(plain)
+    assert [column[1:] for column in ObjectPage(odd, 10, is_encoded=False).objects] == list(plain)
     assert plain_objects(odd) is None
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from objstore.http.wsgi import environ as keys
 from objstore.s3.actions import s3_request
-from objstore.s3.protocol.target import Target
+from objstore.s3.protocol.target import S3Target
 from tests.support.object_filters import fails
 from tests.support.pipeline import make_environ
 from tests.support.s3_site import S3Site
@@ -276,7 +276,7 @@ def test_a_version_that_is_current_again_has_its_own_time_in_listings(s3, bucket
 
 def test_metadata_of_each_version_can_be_changed(site, s3, bucket):
     play(s3, bucket, ["a", "Enabled", "b", "-", "Suspended", "c"])
-    fact = {keys.S3_REQUEST: s3_request(make_environ("POST"), Target(bucket, "o"), {}, None)}
+    fact = {keys.S3_REQUEST: s3_request(make_environ("POST"), S3Target(bucket, "o"), {}, None)}
     path = f"/v1/AUTH_a/{bucket}/o"
     wanted = {id: "405" if kind == "DeleteMarker" else "202" for _, id, _, kind in versions(s3, bucket)}
     for id, status in wanted.items():

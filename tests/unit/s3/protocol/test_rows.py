@@ -6,7 +6,7 @@ from urllib.parse import quote
 import pytest
 
 from objstore.s3.protocol.documents import escaped
-from objstore.s3.protocol.rows import Objects, objects_of, plain_objects, shown_names
+from objstore.s3.protocol.rows import ObjectColumns, objects_of, plain_objects, shown_names
 
 MD5 = "5d41402abc4b2a76b9719d911017c592"
 
@@ -22,7 +22,7 @@ def test_a_plain_page_is_read_as_its_json_says(separators):
     rows = [row("a"), row("b},{c", bytes=0), row("é,:", content_type="text/plain; charset=utf-8")]
     text = json.dumps(rows, separators=separators, ensure_ascii=False)
     assert plain_objects(text) == objects_of(rows)
-    assert objects_of(rows) == Objects(
+    assert objects_of(rows) == ObjectColumns(
         ["5", "0", "5"], [MD5] * 3, ["a", "b},{c", "é,:"], [rows[0]["last_modified"]] * 3
     )
 

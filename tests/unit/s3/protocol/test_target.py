@@ -3,19 +3,19 @@
 import pytest
 
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.target import Target, bucket_of_host, check_new_bucket, is_bucket_name, target_of
+from objstore.s3.protocol.target import S3Target, bucket_of_host, check_new_bucket, is_bucket_name, target_of
 
 
 @pytest.mark.parametrize(
     ("path", "target"),
     [
-        ("/", Target()),
-        ("/photos", Target("photos")),
-        ("/photos/", Target("photos")),
-        ("/photos/a/b", Target("photos", "a/b")),
-        ("/photos//a", Target("photos", "/a")),
-        ("/photos/../x", Target("photos", "../x")),
-        ("/photos/\xc3\xa9", Target("photos", "é")),
+        ("/", S3Target()),
+        ("/photos", S3Target("photos")),
+        ("/photos/", S3Target("photos")),
+        ("/photos/a/b", S3Target("photos", "a/b")),
+        ("/photos//a", S3Target("photos", "/a")),
+        ("/photos/../x", S3Target("photos", "../x")),
+        ("/photos/\xc3\xa9", S3Target("photos", "é")),
     ],
 )
 def test_a_path_names_a_bucket_and_a_key(path, target):

@@ -7,7 +7,7 @@ import pytest
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.cleanup import CleaningRules
-from objstore.storage.files.scrub import Overlooked, overlooked
+from objstore.storage.files.scrub import ScrubResult, scrub_partition
 from tests.support.cluster import until
 from tests.support.objects import make_address, make_disk_engine, put, ts
 
@@ -35,7 +35,7 @@ def hash_later(engine, tmp_path):
 
 
 def look(tmp_path, reclaim_age_s=1e10, **more):
-    return overlooked(Fs(), str(tmp_path / "sda" / "objects" / "5"), CleaningRules(NOW, reclaim_age_s), **more)
+    return scrub_partition(Fs(), str(tmp_path / "sda" / "objects" / "5"), CleaningRules(NOW, reclaim_age_s), **more)
 
 
 def directory(tmp_path):
@@ -43,8 +43,8 @@ def directory(tmp_path):
 
 
 def test_what_was_hashed_after_its_last_change_is_not_overlooked(engine, tmp_path):
-    assert look(tmp_path) == Overlooked((), 2)
-    assert look(tmp_path, is_quick=True) == Overlooked((), 1)
+    assert look(tmp_path) == ScrubResult((), 2)
+    assert look(tmp_path, is_quick=True) == ScrubResult((), 1)
 
 
 @pytest.mark.parametrize("is_quick", [False, True])
@@ -69,7 +69,7 @@ def test_a_tombstone_is_found_when_it_is_old_enough_to_go(engine, tmp_path):
 
 
 def test_where_nothing_was_hashed_nothing_is_overlooked(tmp_path):
-    assert look(tmp_path) == Overlooked()
+    assert look(tmp_path) == ScrubResult()
 
 
 @pytest.mark.parametrize("is_quick", [False, True])

@@ -12,8 +12,8 @@ def header_of(lines):
 
 def test_what_is_asked_arrives():
     header = header_of(backfill.headers_of(17))
-    assert backfill.is_question(header)
-    assert backfill.asked(header, backfill.encode([12, 15])) == (17, [12, 15])
+    assert backfill.is_request(header)
+    assert backfill.parse_request(header, backfill.encode([12, 15])) == (17, [12, 15])
 
 
 def test_the_longest_question_fits():
@@ -25,7 +25,7 @@ def test_the_longest_question_fits():
 )
 def test_what_is_no_question_is_refused(to, body):
     with pytest.raises(BadRequest):
-        backfill.asked({"x-objstore-to": to}.get, body)
+        backfill.parse_request({"x-objstore-to": to}.get, body)
 
 
 TYPE = {"content-type": backfill.CONTENT_TYPE}

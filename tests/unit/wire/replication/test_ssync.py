@@ -10,7 +10,7 @@ from objstore.wire.replication.ssync import (
     LineBreak,
     Offer,
     Purpose,
-    Wanted,
+    WantedParts,
     encode_head,
     read_line,
     read_subrequest,
@@ -82,18 +82,18 @@ def test_what_is_no_offer_is_refused(line):
 
 @pytest.mark.parametrize("letters, data, meta", [("d", True, False), ("m", False, True), ("dm", True, True)])
 def test_wanted_lines_are_written_and_read_alike(letters, data, meta):
-    assert Wanted(HASH, data, meta).line() == f"{HASH} {letters}"
-    assert Wanted.parse(f"{HASH} {letters}") == Wanted(HASH, data, meta)
+    assert WantedParts(HASH, data, meta).line() == f"{HASH} {letters}"
+    assert WantedParts.parse(f"{HASH} {letters}") == WantedParts(HASH, data, meta)
 
 
 def test_no_letter_wants_the_data():
-    assert Wanted.parse(f"{HASH} ") == Wanted(HASH, True, False)
+    assert WantedParts.parse(f"{HASH} ") == WantedParts(HASH, True, False)
 
 
 @pytest.mark.parametrize("line", ["", HASH, f"{HASH} md", f"{HASH} x", f"{HASH}  dm", f"{HASH[1:]} dm", "../x dm"])
 def test_what_is_no_wanted_line_is_refused(line):
     with pytest.raises(BadLine):
-        Wanted.parse(line)
+        WantedParts.parse(line)
 
 
 @pytest.mark.parametrize("purpose", [Purpose(), Purpose(is_confirming=True), Purpose(is_urgent=True)])

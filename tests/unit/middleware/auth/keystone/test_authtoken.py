@@ -12,14 +12,14 @@ from hypothesis import strategies as st
 from objstore.authz.identity import IDENTITY, IDENTITY_HEADERS, SERVICE_IDENTITY
 from objstore.cache.memory import MemoryCache
 from objstore.config.errors import ConfigError, located
-from objstore.http.client.external import Outgoing
+from objstore.http.client.external import ServiceClient
 from objstore.http.transport.tls import server_context
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import page
 from objstore.middleware.auth.keystone.authtoken import Authtoken, filter_factory
 from objstore.middleware.auth.keystone.authtoken_settings import AuthtokenSettings
-from objstore.middleware.auth.keystone.service import Keystone, api_url
-from objstore.middleware.auth.keystone.tokens import NotAToken, identity_of
+from objstore.middleware.auth.keystone.service import KeystoneClient, api_url
+from objstore.middleware.auth.keystone.tokens import InvalidTokenDocument, identity_of
 from objstore.proxy.headers import object_headers
 from objstore.runtime import green
 from tests.support.certificates import make_authority
@@ -52,7 +52,7 @@ class World:
         self.set_back_s = 0.0
         self.inner = RecordingApp()
         self.settings = parsed({"auth_url": keystone.url, **OPTIONS, **options})
-        self.outgoing = Outgoing(
+        self.outgoing = ServiceClient(
             trust=self.settings.trust,
             connect_timeout_s=self.settings.http_connect_timeout,
             timeout_s=self.settings.http_request_timeout,
@@ -61,7 +61,7 @@ class World:
 
     def worker(self):
         """A filter of another worker or machine, with the same settings."""
-        service = Keystone(
+        service = KeystoneClient(
             self.outgoing,
             self.settings.auth_url,
             self.settings.credentials,
@@ -485,7 +485,7 @@ def test_a_description_that_is_none_is_refused(change):
     keystone = FakeKeystone()
     token = keystone.issue()
     description = keystone.tokens[token].description | change
-    with pytest.raises(NotAToken):
+    with pytest.raises(InvalidTokenDocument):
         identity_of(json.dumps({"token": description}).encode())
 
 
@@ -508,7 +508,7 @@ JSON = st.recursive(
 def test_any_answer_is_a_description_or_is_none(document):
     try:
         identity_of(json.dumps(document).encode())
-    except NotAToken:
+    except InvalidTokenDocument:
         pass
 
 

@@ -3,11 +3,11 @@
 import pytest
 
 from objstore.core.policy import Policies, Policy
-from objstore.http.client.external import Outgoing
+from objstore.http.client.external import ServiceClient
 from objstore.middleware.auth.keystone.authtoken import Authtoken
 from objstore.middleware.auth.keystone.keystoneauth import Keystoneauth
 from objstore.middleware.auth.keystone.keystoneauth_settings import KeystoneauthSettings
-from objstore.middleware.auth.keystone.service import Keystone
+from objstore.middleware.auth.keystone.service import KeystoneClient
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from objstore.middleware.limits.account_quotas import AccountQuotas
 from tests.support.keystone import running_keystone
@@ -19,8 +19,8 @@ class Site(ProxyClient):
     def __init__(self, proxy, keystone):
         self.keystone = keystone
         settings = parsed({"auth_url": keystone.url, **OPTIONS})
-        self.outgoing = Outgoing(connect_timeout_s=20, timeout_s=20)
-        service = Keystone(self.outgoing, settings.auth_url, settings.credentials, timeout_s=60)
+        self.outgoing = ServiceClient(connect_timeout_s=20, timeout_s=20)
+        service = KeystoneClient(self.outgoing, settings.auth_url, settings.credentials, timeout_s=60)
         app = Keystoneauth(
             AccountQuotas(proxy.app, Policies([Policy(0, "gold", is_default=True)])), KeystoneauthSettings()
         )

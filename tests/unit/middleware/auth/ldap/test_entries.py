@@ -2,12 +2,12 @@
 
 import pytest
 
-from objstore.middleware.auth.ldap.connection import Entry
+from objstore.middleware.auth.ldap.connection import LdapEntry
 from objstore.middleware.auth.ldap.entries import NameRule, is_locked
 
 
 def entry(**attributes):
-    return Entry("uid=x", {name.lower(): tuple(values) for name, values in attributes.items()})
+    return LdapEntry("uid=x", {name.lower(): tuple(values) for name, values in attributes.items()})
 
 
 @pytest.mark.parametrize(

@@ -16,10 +16,10 @@ from objstore.http.wsgi.request import Request
 from objstore.middleware.auth.ldap.connection import LdapServer
 from objstore.middleware.auth.ldap.filter import filter_factory
 from objstore.middleware.auth.ldap.settings import LdapauthSettings
-from objstore.middleware.auth.ldap.users import People
+from objstore.middleware.auth.ldap.users import LdapUsers
 from objstore.middleware.auth.tempauth.filter import Tempauth
-from objstore.middleware.auth.tempauth.throttle import Throttle
-from objstore.middleware.auth.tempauth.users import Source
+from objstore.middleware.auth.tempauth.throttle import LoginThrottle
+from objstore.middleware.auth.tempauth.users import SectionSource
 from objstore.runtime import green
 from tests.support.certificates import make_authority
 from tests.support.clock import SimClock
@@ -80,13 +80,13 @@ class World:
             settings.connect_timeout,
             settings.timeout,
         )
-        self.people = People(settings, server, self.clock.monotonic)
+        self.people = LdapUsers(settings, server, self.clock.monotonic)
         self.auth = Tempauth(
             self._proxy,
             settings,
             default_key=lambda: bytes(32),
             now=self.clock.monotonic,
-            throttle=Throttle(lambda seconds: None, self.clock.monotonic),
+            throttle=LoginThrottle(lambda seconds: None, self.clock.monotonic),
             users=self.people,
         )
 
@@ -558,7 +558,7 @@ def test_an_access_key_that_is_written_into_the_file_is_known_a_second_later(tmp
             ["[filter:ldapauth]", "use = egg:objstore#ldapauth", *(f"{k} = {v}" for k, v in pairs.items())]
         )
         file.write_text(section)
-        source = Source.find(str(file), pairs, "ldapauth")
+        source = SectionSource.find(str(file), pairs, "ldapauth")
         auth = Tempauth(
             made.inner,
             parsed(pairs),

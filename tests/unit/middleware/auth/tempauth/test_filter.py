@@ -20,9 +20,9 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.middleware.auth.tempauth.filter import Tempauth, filter_factory
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
-from objstore.middleware.auth.tempauth.throttle import Throttle
+from objstore.middleware.auth.tempauth.throttle import LoginThrottle
 from objstore.middleware.auth.tempauth.tokens import TokenKeys
-from objstore.middleware.auth.tempauth.users import Source, option_for, parse_users
+from objstore.middleware.auth.tempauth.users import SectionSource, option_for, parse_users
 from tests.support.clock import SimClock
 from tests.support.pipeline import RecordingApp, make_environ, send
 
@@ -53,7 +53,7 @@ class World:
             default_key=lambda: bytes(32),
             source=source,
             now=self.clock.monotonic,
-            throttle=Throttle(self.slept.append, self.clock.monotonic),
+            throttle=LoginThrottle(self.slept.append, self.clock.monotonic),
         )
 
     def account(self, environ, account):
@@ -600,7 +600,7 @@ def write(path, users, age):
 def test_users_follow_the_file_while_the_server_runs(tmp_path, caplog):
     path = tmp_path / "proxy-server.conf"
     write(path, USERS, 1)
-    world = World(source=Source.find(str(path), {"fernet_keys": KEY, **USERS}))
+    world = World(source=SectionSource.find(str(path), {"fernet_keys": KEY, **USERS}))
     token = world.token()
     write(path, {**USERS, "user_new_one": "k .admin"}, 2)
     assert world.login("new:one", "k").status == 401, "looked at once a second"
@@ -627,13 +627,15 @@ def test_users_follow_the_file_while_the_server_runs(tmp_path, caplog):
 def test_a_section_is_found_by_its_content(tmp_path):
     path = tmp_path / "proxy-server.conf"
     write(path, USERS, 1)
-    assert Source.find(str(path), {"fernet_keys": KEY, **USERS}).section == "filter:tempauth"
-    assert Source.find(str(path), {}).section == "filter:tempauth", "a section without any option yet"
-    assert Source.find(str(path), {"fernet_keys": "x"}).section == "filter:tempauth", "the only one, changed since"
-    assert Source.find("", {}) is None and Source.find(str(tmp_path / "none"), {"a": "b"}) is None
+    assert SectionSource.find(str(path), {"fernet_keys": KEY, **USERS}).section == "filter:tempauth"
+    assert SectionSource.find(str(path), {}).section == "filter:tempauth", "a section without any option yet"
+    assert SectionSource.find(str(path), {"fernet_keys": "x"}).section == "filter:tempauth", (
+        "the only one, changed since"
+    )
+    assert SectionSource.find("", {}) is None and SectionSource.find(str(tmp_path / "none"), {"a": "b"}) is None
     path.write_text(path.read_text() + "[filter:second]\nuse = egg:objstore#tempauth\nfernet_keys = y\n")
-    assert Source.find(str(path), {"fernet_keys": "y"}).section == "filter:second"
-    assert Source.find(str(path), {"fernet_keys": "x"}) is None
+    assert SectionSource.find(str(path), {"fernet_keys": "y"}).section == "filter:second"
+    assert SectionSource.find(str(path), {"fernet_keys": "x"}) is None
 
 
 @pytest.mark.parametrize("change", ["added", "removed", "another key"])
@@ -648,7 +650,7 @@ def test_a_worker_that_is_started_again_knows_the_users_of_now(tmp_path, change)
     if change == "another key":
         users["user_test_tester"] = "another .admin"
     write(path, users, 1)
-    world = World(source=Source.find(str(path), {"fernet_keys": KEY, **USERS}))
+    world = World(source=SectionSource.find(str(path), {"fernet_keys": KEY, **USERS}))
     assert world.login("test:tester", "testing").status == (200 if change == "added" else 401)
     assert world.login("new:one", "k").status == (200 if change == "added" else 401)
 

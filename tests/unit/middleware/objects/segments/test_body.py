@@ -2,11 +2,11 @@
 
 import pytest
 
-from objstore.core.http.ranges import Span
+from objstore.core.http.ranges import ByteSpan
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.middleware.objects.segments.batch import Collection
-from objstore.middleware.objects.segments.body import AHEAD_COUNT, Pace, SegmentBody
-from objstore.middleware.objects.segments.piece import Piece, SegmentFailed
+from objstore.middleware.objects.segments.batch import PieceBatcher
+from objstore.middleware.objects.segments.body import AHEAD_COUNT, SegmentBody, SegmentRateLimiter
+from objstore.middleware.objects.segments.piece import SegmentFailed, SegmentPiece
 from objstore.runtime import green
 
 
@@ -36,7 +36,7 @@ class Library:
 
     def parts(self, count):
         for index in range(count):
-            yield Piece(str(index), "e", self.size, Span(0, self.size))
+            yield SegmentPiece(str(index), "e", self.size, ByteSpan(0, self.size))
 
     def open(self, piece):
         self.asked.append(int(piece.path))
@@ -141,9 +141,9 @@ def test_small_segments_are_paced_after_the_first_few(monkeypatch):
     slept = []
     monkeypatch.setattr(green, "monotonic", lambda: 100.0)
     monkeypatch.setattr(green, "sleep", slept.append)
-    pace = Pace(100, 2, 4)
+    pace = SegmentRateLimiter(100, 2, 4)
     for size in (10, 10, 10, 10, 200, 10):
-        pace.wait(Piece("p", "e", size, Span(0, size)))
+        pace.wait(SegmentPiece("p", "e", size, ByteSpan(0, size)))
     assert slept == [0.25, 0.5]
 
 
@@ -167,7 +167,7 @@ class Collecting:
 
 def collecting(library, lacks=()):
     service = Collecting(library, lacks)
-    library.collection = Collection(service, {}, "T")
+    library.collection = PieceBatcher(service, {}, "T")
     return service
 
 
@@ -197,7 +197,11 @@ def test_collections_end_with_one_that_finds_nothing():
 def test_large_parts_and_halves_are_not_collected():
     library = Library()
     service = collecting(library)
-    parts = [Piece("1", "e", 10, Span(0, 5)), Piece("2", "e", 101, Span(0, 101)), Piece("3", "e", 10, Span(0, 10))]
+    parts = [
+        SegmentPiece("1", "e", 10, ByteSpan(0, 5)),
+        SegmentPiece("2", "e", 101, ByteSpan(0, 101)),
+        SegmentPiece("3", "e", 10, ByteSpan(0, 10)),
+    ]
     body = SegmentBody(iter(parts), library)
     body.begin()
     b"".join(body)

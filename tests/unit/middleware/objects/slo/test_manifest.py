@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.core.http.ranges import Span
-from objstore.middleware.objects.slo.manifest import BrokenManifest, Manifest, Segment
+from objstore.core.http.ranges import ByteSpan
+from objstore.middleware.objects.slo.manifest import BrokenManifest, Segment, SloManifest
 
 STORED = json.dumps(
     [
@@ -20,7 +20,7 @@ STORED = json.dumps(
 
 
 def test_what_is_stored_comes_back():
-    manifest = Manifest.load(STORED.encode())
+    manifest = SloManifest.load(STORED.encode())
     assert manifest.dump() == STORED.encode()
     assert manifest.size == 5 + 3 + 7 + 2
     assert [segment.is_manifest for segment in manifest.segments] == [False, False, True, False]
@@ -28,10 +28,10 @@ def test_what_is_stored_comes_back():
 
 def test_the_etag_is_that_of_the_recorded_example():
     parts = ("594f803b380a41396ed63dca39503542", "a21075a36eeddd084e17611a238c7101", "67c762276bced09ee4df0ed537d164ea")
-    assert Manifest([Segment(f"/s/{n}", etag, 5) for n, etag in enumerate(parts)]).etag == (
+    assert SloManifest([Segment(f"/s/{n}", etag, 5) for n, etag in enumerate(parts)]).etag == (
         "b35613678ca66b491e2404a538c78cbb"
     )
-    assert Manifest([Segment(data=b"head"), Segment("/s/1", parts[0], 5), Segment(data=b"tail")]).etag == (
+    assert SloManifest([Segment(data=b"head"), Segment("/s/1", parts[0], 5), Segment(data=b"tail")]).etag == (
         "998e9489094ecaf7afb57696dfa39789"
     )
 
@@ -51,13 +51,13 @@ segments = st.lists(
 def test_a_cut_is_that_part_of_the_joined_data(shapes, first, length):
     objects = [bytes(range(index * 16, index * 16 + size)) for index, (size, _) in enumerate(shapes)]
     made = [
-        Segment(f"/c/{index}", "e", size, range=None if cut is None else Span(cut[0], cut[1] + 1))
+        Segment(f"/c/{index}", "e", size, range=None if cut is None else ByteSpan(cut[0], cut[1] + 1))
         for index, (size, cut) in enumerate(shapes)
     ]
-    manifest = Manifest(made)
+    manifest = SloManifest(made)
     whole = b"".join(data[segment.used.start : segment.used.stop] for data, segment in zip(objects, made, strict=True))
     assert manifest.size == len(whole)
-    span = Span(first % len(whole), min(len(whole), first % len(whole) + length))
+    span = ByteSpan(first % len(whole), min(len(whole), first % len(whole) + length))
     pieces = list(manifest.cut(span))
     assert all(part.size > 0 for _, part in pieces)
     joined = b"".join(objects[int(segment.name[3:])][part.start : part.stop] for segment, part in pieces)
@@ -75,17 +75,22 @@ def test_a_cut_is_that_part_of_the_joined_data(shapes, first, length):
 )  # fmt: skip
 def test_a_stored_manifest_that_is_none_is_said_to_be(text):
     with pytest.raises(BrokenManifest):
-        Manifest.load(text)
+        SloManifest.load(text)
 
 
 @given(st.binary(max_size=50))
 def test_any_bytes_are_a_manifest_or_broken(text):
     try:
-        Manifest.load(text)
+        SloManifest.load(text)
     except BrokenManifest:
         pass
 
 
 def test_parts_are_counted_from_one():
-    manifest = Manifest.load(STORED.encode())
-    assert [manifest.part(number) for number in (1, 2, 4, 5)] == [Span(0, 5), Span(5, 8), Span(15, 17), None]
+    manifest = SloManifest.load(STORED.encode())
+    assert [manifest.part(number) for number in (1, 2, 4, 5)] == [
+        ByteSpan(0, 5),
+        ByteSpan(5, 8),
+        ByteSpan(15, 17),
+        None,
+    ]

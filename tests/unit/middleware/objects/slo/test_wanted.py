@@ -10,8 +10,8 @@ from objstore.core.http.ranges import RangeSpec
 from objstore.middleware.objects.slo.client_manifest import (
     BadEntries,
     NotAManifest,
+    RequestedSegment,
     TooManySegments,
-    WantedSegment,
     parse,
 )
 
@@ -28,10 +28,10 @@ def test_every_form_of_a_segment():
         ]
     ).encode()
     assert parse(body, "/c/m", 10) == [
-        WantedSegment("/c/o"),
-        WantedSegment("/c/o/p", "e", 5, RangeSpec(1, 2)),
-        WantedSegment("/c/☃"),
-        WantedSegment(data=b"ab"),
+        RequestedSegment("/c/o"),
+        RequestedSegment("/c/o/p", "e", 5, RangeSpec(1, 2)),
+        RequestedSegment("/c/☃"),
+        RequestedSegment(data=b"ab"),
     ]
 
 
@@ -43,7 +43,7 @@ def test_every_bad_entry_is_told_with_its_place():
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
 def test_a_manifest_is_read_in_every_encoding_of_json(encoding):
-    assert parse('[{"path": "/c/ü"}]\r\n'.encode(encoding), "/c/m", 10) == [WantedSegment("/c/ü")]
+    assert parse('[{"path": "/c/ü"}]\r\n'.encode(encoding), "/c/m", 10) == [RequestedSegment("/c/ü")]
 
 
 NO_JSON = {

@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from objstore.core.uploads import again_name, hidden_container, part_name
+from objstore.core.uploads import hidden_container, part_name, replaced_marker_name
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
 from objstore.s3.operations.multipart import completion
@@ -195,7 +195,7 @@ def test_what_an_earlier_release_noted_has_every_part_asked_for(s3, bucket, uplo
         upload.put(number, b"old!")
     have_listing_lag(s3, bucket)
     headers = {"x-backend-allow-reserved-names": "true", "content-type": "a/b"}
-    s3.swift.put(f"{ACCOUNT}/{hidden_container(bucket)}/{again_name(upload.id)}", headers)
+    s3.swift.put(f"{ACCOUNT}/{hidden_container(bucket)}/{replaced_marker_name(upload.id)}", headers)
     s3.swift.put(f"{ACCOUNT}/{hidden_container(bucket)}/{part_name(upload.id, 200)}", headers, body=b"new!")
     upload.put(1, b"new!")
     listed = s3.request("GET", upload.path, f"uploadId={upload.id}").texts("ETag")
@@ -273,7 +273,7 @@ def test_checksums_that_cannot_be(s3, bucket, headers):
 @pytest.fixture
 def large(s3, bucket, monkeypatch):
     """An object of ten parts, three of which are joined by a manifest."""
-    monkeypatch.setattr("objstore.s3.operations.multipart.completion.TOGETHER", 3)
+    monkeypatch.setattr("objstore.s3.operations.multipart.completion.PARTS_PER_MANIFEST", 3)
     upload = Upload(s3, bucket)
     for number in range(1, 11):
         upload.put(number * 5, f"{number:05d}".encode())
@@ -601,4 +601,4 @@ def test_an_upload_of_swifts_is_given_up(s3, bucket, swifts):
 
 def test_a_part_number_may_be_padded():
     root = ElementTree.fromstring("<C><Part><PartNumber>000000000012</PartNumber><ETag>a</ETag></Part></C>")
-    assert [part.number for part in completion.wanted_parts(root)] == [12]
+    assert [part.number for part in completion.requested_parts(root)] == [12]

@@ -7,7 +7,13 @@ import pytest
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import MARGIN_NS, abandoned, has_abandoned, make_mark, unsafe_since
+from objstore.storage.files.outbox.intent_markers import (
+    MARGIN_NS,
+    abandoned,
+    create_marker,
+    has_abandoned,
+    unsafe_since,
+)
 
 AT_NS = 1_700_000_000_000_000_000
 
@@ -27,14 +33,14 @@ def test_a_device_that_nobody_changes_has_nothing_to_tell(layout):
 
 
 def test_a_change_that_is_open_makes_names_unsafe_and_is_nobody_elses(layout):
-    mark = make_mark(Fs(), layout, AT_NS, "boot")
+    mark = create_marker(Fs(), layout, AT_NS, "boot")
     assert unsafe_since(Fs(), layout, "boot") == AT_NS - MARGIN_NS
     assert left(layout) == []
     mark.abandon()
 
 
 def test_an_idle_process_makes_nothing_unsafe(layout):
-    mark = make_mark(Fs(), layout, AT_NS, "boot")
+    mark = create_marker(Fs(), layout, AT_NS, "boot")
     mark.set(AT_NS + 5, True)
     assert unsafe_since(Fs(), layout, "boot") is None
     mark.abandon()
@@ -43,7 +49,7 @@ def test_an_idle_process_makes_nothing_unsafe(layout):
 
 @pytest.mark.parametrize("is_idle", [False, True])
 def test_of_an_earlier_run_of_the_machine_only_the_time_is_believed(layout, is_idle):
-    mark = make_mark(Fs(), layout, AT_NS, "boot")
+    mark = create_marker(Fs(), layout, AT_NS, "boot")
     mark.set(AT_NS + 5, is_idle)
     mark.abandon()
     assert left(layout, "next boot") == [AT_NS + 5 - MARGIN_NS]
@@ -51,7 +57,7 @@ def test_of_an_earlier_run_of_the_machine_only_the_time_is_believed(layout, is_i
 
 
 def test_the_oldest_of_several_marks_counts(layout):
-    marks = [make_mark(Fs(), layout, AT_NS + number, "boot") for number in (7, 3, 9)]
+    marks = [create_marker(Fs(), layout, AT_NS + number, "boot") for number in (7, 3, 9)]
     assert unsafe_since(Fs(), layout, "boot") == AT_NS + 3 - MARGIN_NS
     for mark in marks:
         mark.abandon()
@@ -60,7 +66,7 @@ def test_the_oldest_of_several_marks_counts(layout):
 
 @pytest.mark.parametrize("content", [b"", b"short", b"12345678"])
 def test_a_mark_that_cannot_be_understood_counts_since_its_file_was_changed(layout, content):
-    make_mark(Fs(), layout, AT_NS, "boot").abandon()
+    create_marker(Fs(), layout, AT_NS, "boot").abandon()
     (name,) = os.listdir(layout.unreported())
     path = f"{layout.unreported()}/{name}"
     with open(path, "wb") as file:
@@ -69,7 +75,7 @@ def test_a_mark_that_cannot_be_understood_counts_since_its_file_was_changed(layo
 
 
 def test_a_mark_knows_when_its_disk_was_replaced(layout):
-    mark = make_mark(Fs(), layout, AT_NS, "boot")
+    mark = create_marker(Fs(), layout, AT_NS, "boot")
     assert mark.is_in_place()
     os.rename(layout.unreported(), f"{layout.unreported()}.old")
     assert not mark.is_in_place()
@@ -82,5 +88,5 @@ def test_a_mark_is_held_before_it_can_be_found(layout):
             super().rename(source, target)
             assert not has_abandoned(Fs(), layout, "boot")
 
-    make_mark(Looking(), layout, AT_NS, "boot").abandon()
+    create_marker(Looking(), layout, AT_NS, "boot").abandon()
     assert has_abandoned(Fs(), layout, "boot")

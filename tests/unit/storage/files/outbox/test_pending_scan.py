@@ -21,7 +21,7 @@ def layout(tmp_path):
 
 
 def keep(layout, name="o", at=1.5, update=UPDATE, policy_index=0):
-    return pending.keep(Fs(), layout, policy_index, SECRETS.hash_path("AUTH_a", "c", name), ts(at), update)
+    return pending.save_update(Fs(), layout, policy_index, SECRETS.hash_path("AUTH_a", "c", name), ts(at), update)
 
 
 def stored(at):
@@ -159,7 +159,7 @@ def test_a_row_is_kept_although_its_directory_vanishes_meanwhile(layout):
         is_over = False
 
     digest = SECRETS.hash_path("AUTH_a", "c", "o")
-    path = pending.keep(Vanishing(), layout, 0, digest, ts(1), UPDATE)
+    path = pending.save_update(Vanishing(), layout, 0, digest, ts(1), UPDATE)
     with open(path, "rb") as file:
         assert decode(file.read()) == UPDATE
 
