@@ -43,7 +43,7 @@ def test_a_picture_is_shown(owner, opens):
 def test_of_a_text_the_beginning_is_shown_as_text(owner, opens):
     opens("page.html", "<h1>größe</h1>\n".encode() + b"x" * 70_000 + b"the end", Content_Type="text/html")
     owner.sees("<h1>größe</h1>")
-    owner.sees("The first 64 KiB")
+    owner.sees("Showing the first 64 KiB")
     assert "the end" not in owner.page()
 
 
