@@ -24,7 +24,7 @@ from objstore.core.hashing import suffix_of
 from objstore.core.timestamp import Timestamp
 from objstore.daemon import recon
 from objstore.daemon.recon import DAEMONS
-from objstore.storage.files.outbox.pending import DeferredUpdate, encode
+from objstore.storage.outbox.pending import DeferredUpdate, encode
 from tests.support.cluster import Cluster, like_a_newcomers, until
 
 BUDGET_ROWS_PER_S = 5000

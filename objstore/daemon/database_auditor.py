@@ -26,7 +26,7 @@ from objstore.db.location import Location
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, miscount, recount, reindex
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
-from objstore.storage.files.quarantine import quarantined
+from objstore.storage.quarantine import quarantined
 
 READING_SHARE = 0.25
 """The largest fraction of time spent reading databases. A reader blocks the database's writers, so the auditor pauses

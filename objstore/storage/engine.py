@@ -17,9 +17,9 @@ from typing import Protocol, Self
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.resolve import LiveSet
 from objstore.storage.files.scrub import ScrubResult
+from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
@@ -164,7 +164,7 @@ class Writer(Protocol):
 class IntentMarker(Protocol):
     """A record on a drive of the time since which a process has had unfinished changes there.
 
-    See storage/files/outbox/intent_markers.py.
+    See storage/outbox/intent_markers.py.
     """
 
     def set(self, since_ns: int, is_idle: bool) -> None: ...
@@ -243,7 +243,7 @@ class Engine(Protocol):
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         """Promises the write with this timestamp that no write with an earlier timestamp will be accepted.
 
-        The promise lasts for a few seconds, and only while the object is unchanged (storage/files/promises.py).
+        The promise lasts for a few seconds, and only while the object is unchanged (storage/promises.py).
 
         data: The newest timestamp of a body or tombstone that the caller knows of.
         touched: The newest timestamp of any change that the caller knows of.

@@ -30,10 +30,10 @@ from objstore.storage.engine import (
 )
 from objstore.storage.files.hashes import hash_parts
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
-from objstore.storage.files.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
 from objstore.storage.files.scrub import ScrubResult
+from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
+from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 

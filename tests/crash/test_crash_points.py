@@ -31,9 +31,9 @@ from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import load, save, written
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from objstore.storage.files.outbox.pending import DeferredUpdate
 from objstore.storage.files.removal import remove_confirmed, remove_partition
 from objstore.storage.files.replica import inventory
+from objstore.storage.outbox.pending import DeferredUpdate
 from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
 from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, NOW, SECRETS, row

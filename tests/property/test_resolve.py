@@ -1,11 +1,11 @@
-"""Properties of storage/files/resolve.py that every replica relies on."""
+"""Properties of storage/resolve.py that every replica relies on."""
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.files.hashes import hash_parts
-from objstore.storage.files.resolve import data_name, meta_name, resolve, tombstone_name
+from objstore.storage.resolve import data_name, meta_name, resolve, tombstone_name
 
 moments = st.builds(Timestamp, st.integers(170_000_000_000_000, 170_000_000_000_009), st.integers(0, 2))
 whole_moments = st.builds(Timestamp, st.integers(170_000_000_000_000, 170_000_000_000_009))

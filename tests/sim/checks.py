@@ -16,7 +16,7 @@ from objstore.storage.engine import StoredObject
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.hashes import hash_parts
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.resolve import resolve
+from objstore.storage.resolve import resolve
 from tests.sim.clients import ACCOUNT, OBJECTS, Clients
 from tests.sim.conversation import Answer
 from tests.sim.history import Fate, History, Write

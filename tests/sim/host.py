@@ -310,7 +310,7 @@ def install() -> None:
 
 def _install_unreported() -> None:
     """Marks say by the simulated clock since when rows may be missing: names have to have its dates, too."""
-    from objstore.storage.files.outbox import intent_markers
+    from objstore.storage.outbox import intent_markers
 
     def boot_id() -> str:
         process = current_process()

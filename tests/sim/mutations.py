@@ -31,9 +31,10 @@ from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
 from objstore.replication.databases import replicator
 from objstore.ring import moves
-from objstore.storage.files import cleanup, resolve
+from objstore.storage import resolve
+from objstore.storage.files import cleanup
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.promises import WriteAdmission
+from objstore.storage.promises import WriteAdmission
 from objstore.wire.consistency.times import DatabaseDigest
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from objstore.storage.files.resolve import resolve
+from objstore.storage.resolve import resolve
 from tests.sim.clients import Clients
 from tests.sim.host import HOST
 from tests.sim.world import World

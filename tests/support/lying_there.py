@@ -22,7 +22,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from objstore.storage.files.audit import AuditFailure, examine
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
-from objstore.storage.files.resolve import resolve
+from objstore.storage.resolve import resolve
 
 _BLOCK = 1 << 20
 

@@ -27,8 +27,8 @@ from objstore.peers.queue_rows import QueueRows, Removal
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox import pending
-from objstore.storage.files.outbox.pending import DeferredUpdate, decode
+from objstore.storage.outbox import pending
+from objstore.storage.outbox.pending import DeferredUpdate, decode
 from objstore.wire.expiry_queue import task_of
 from tests.support import databases
 from tests.support.backends import POLICIES, SECRETS

@@ -26,7 +26,7 @@ from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.metadata import BadMetadata, Metadata
 from objstore.storage.files.reader import read_metadata
-from objstore.storage.files.resolve import DATA
+from objstore.storage.resolve import DATA
 
 _EXAMPLE = """\
 example:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from objstore.cluster.health.rules import DriveSnapshot
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.storage.files.quarantine import quarantined
+from objstore.storage.quarantine import quarantined
 
 PENDING_COUNTED = 20_000
 """Maximum number of async pendings counted on a drive. A larger number is reported as "at least" this many."""

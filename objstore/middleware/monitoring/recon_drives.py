@@ -13,7 +13,7 @@ from objstore.runtime.concurrency.timed_calls import call_on_drives
 from objstore.runtime.disk import failed_drives
 from objstore.runtime.disk.drive_guards import guard_of
 from objstore.runtime.disk.drive_health import DRIVES
-from objstore.storage.files.quarantine import quarantined
+from objstore.storage.quarantine import quarantined
 
 T = TypeVar("T")
 

@@ -14,7 +14,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.handlers.times import times_response
 from objstore.runtime import green
 from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.promises import HELD_S
+from objstore.storage.promises import HELD_S
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder, is_abort, seen_in, unresolved_headers
 from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
 

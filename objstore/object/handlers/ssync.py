@@ -30,7 +30,7 @@ from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.partitions import PartitionDirectories, is_partition
 from objstore.storage.files.reader import DamagedObject
 from objstore.storage.files.replica import confirm, live_sets, sync_parents, times_of
-from objstore.storage.files.resolve import LiveSet
+from objstore.storage.resolve import LiveSet
 from objstore.wire.replication import ssync
 from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 

@@ -21,7 +21,7 @@ from objstore.object.updates.delivery import ContainerReplica
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import spawn
 from objstore.storage.engine import Engine
-from objstore.storage.files.outbox.pending import DeferredUpdate
+from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.wire import update_targets
 from objstore.wire.container_update import UNSHARDED, Cause, ContainerUpdate
 from objstore.wire.header_values import Header

@@ -1,6 +1,6 @@
 """Tracks each drive's open changes: writes from just before their commit until their container update is safe.
 
-An intent marker on the drive records since when changes may have been open (storage/files/outbox/intent_markers.py). If
+An intent marker on the drive records since when changes may have been open (storage/outbox/intent_markers.py). If
 this process is killed, the object updater uses the marker to find the missing updates. A PUT usually does not touch the
 marker. The first change after a pause writes it, without a sync. Every ADVANCE_S it is advanced to the oldest open
 change, or cleared if there is none.

@@ -44,7 +44,7 @@ from objstore.runtime.net.listen import Address
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
-from objstore.storage.files.resolve import resolve
+from objstore.storage.resolve import resolve
 from objstore.wire.consistency.times import TIMES
 from objstore.wire.identity import cluster_id
 from objstore.wire.object_read import CHANGED, WRITTEN, add_timestamps

@@ -24,7 +24,7 @@ from objstore.wire.consistency.promise import (
 from objstore.wire.consistency.times import ReplicaTimes
 
 PROMISE_TIMEOUT_S = 2.0
-"""How long servers may take to promise. storage/files/promises.py allows for slightly more."""
+"""How long servers may take to promise. storage/promises.py allows for slightly more."""
 
 
 class PromiseOutcome(Enum):

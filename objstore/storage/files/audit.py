@@ -15,8 +15,8 @@ from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing
 from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, NameMismatch, open_object, read_metadata
-from objstore.storage.files.resolve import ObjectFile, is_rsync_temporary, resolve
 from objstore.storage.integrity import metadata_problem
+from objstore.storage.resolve import ObjectFile, is_rsync_temporary, resolve
 
 
 class AuditFailure(Exception):

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.resolve import LiveSet, ObjectFile, is_rsync_temporary, overflow_owner, resolve
+from objstore.storage.resolve import LiveSet, ObjectFile, is_rsync_temporary, overflow_owner, resolve
 
 LEFTOVER_AGE_S = 86_400.0
 """The age at which a temporary file left by rsync or by a crashed writer is removed."""

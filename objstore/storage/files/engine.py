@@ -28,9 +28,12 @@ from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.metadata import Metadata
-from objstore.storage.files.outbox.intent_markers import boot_id, create_marker
-from objstore.storage.files.outbox.pending import DeferredUpdate, save_update
-from objstore.storage.files.promises import (
+from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
+from objstore.storage.files.scrub import ScrubResult, scrub_partition
+from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, AnonymousFile, DiskWriter, WriteSettings
+from objstore.storage.outbox.intent_markers import boot_id, create_marker
+from objstore.storage.outbox.pending import DeferredUpdate, save_update
+from objstore.storage.promises import (
     BootTime,
     Promise,
     WriteAdmission,
@@ -38,11 +41,8 @@ from objstore.storage.files.promises import (
     refuse_newer,
     unresolved_promises,
 )
-from objstore.storage.files.quarantine import move_to_quarantine
-from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
-from objstore.storage.files.resolve import LiveSet, data_name, meta_name, tombstone_name
-from objstore.storage.files.scrub import ScrubResult, scrub_partition
-from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, AnonymousFile, DiskWriter, WriteSettings
+from objstore.storage.quarantine import move_to_quarantine
+from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 RECLAIM_AGE_S = 604_800.0

@@ -29,7 +29,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.change_tokens import change_token_of
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.cleanup import CleaningRules, clean
-from objstore.storage.files.resolve import DATA, META, TOMBSTONE, LiveSet
+from objstore.storage.resolve import DATA, META, TOMBSTONE, LiveSet
 
 PICKLE, INVALID, LOCK = "hashes.pkl", "hashes.invalid", ".lock"
 LOCK_TIMEOUT_S = 10.0

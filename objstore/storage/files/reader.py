@@ -20,7 +20,7 @@ from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE_TIMESTAMP, Abse
 from objstore.storage.files import metadata
 from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.metadata import BadMetadata, Metadata, OverflowMissing
-from objstore.storage.files.resolve import LiveSet, ObjectFile, overflow_name, resolve
+from objstore.storage.resolve import LiveSet, ObjectFile, overflow_name, resolve
 
 MAX_LISTINGS = 5
 """The maximum number of times that a reader lists the directory of an object that is changing concurrently."""

@@ -21,7 +21,7 @@ from objstore.storage.files import metadata
 from objstore.storage.files.hashes import is_suffix
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing
 from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, FileBody, read_metadata
-from objstore.storage.files.resolve import NOTHING, LiveSet, ObjectFile, overflow_owner, resolve
+from objstore.storage.resolve import NOTHING, LiveSet, ObjectFile, overflow_owner, resolve
 
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
 

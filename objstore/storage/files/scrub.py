@@ -17,7 +17,7 @@ from typing import NamedTuple
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.hashes import PICKLE, PartitionHashes, is_suffix
-from objstore.storage.files.resolve import TOMBSTONE, resolve
+from objstore.storage.resolve import TOMBSTONE, resolve
 
 
 class ScrubResult(NamedTuple):

@@ -37,8 +37,8 @@ from objstore.storage.files.cleanup import CleaningRules, clean
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
 from objstore.storage.files.metadata import Metadata
-from objstore.storage.files.promises import BootTime, Promise, WriteAdmission, live_in
-from objstore.storage.files.resolve import data_name, overflow_name, overflow_owner
+from objstore.storage.promises import BootTime, Promise, WriteAdmission, live_in
+from objstore.storage.resolve import data_name, overflow_name, overflow_owner
 from objstore.wire.consistency.promise import WriteOrder
 
 PREALLOCATE_FROM_BYTES = 1 << 16

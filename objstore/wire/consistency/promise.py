@@ -7,7 +7,7 @@ PROMISE requests that an object server accept no write before a given one:
     X-Timestamp                                           the timestamp of the planned write
     X-Backend-Data-Timestamp, X-Backend-Timestamp         the version that the proxy read; absent if there was none
 
-    204                                                   promised, for the few seconds set in storage/files/promises.py
+    204                                                   promised, for the few seconds set in storage/promises.py
     409  X-Backend-Timestamp                              there is a newer version, or another write holds the promise
 
 With X-Objstore-Withdrawn: yes, the request releases the promise instead. The write itself is a PUT, POST or DELETE with

@@ -11,7 +11,7 @@ from objstore.core import pickles
 from objstore.runtime.checksum import crc32c, crc_text
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.outbox import pending
+from objstore.storage.outbox import pending
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, FakeBody, ObjectNode
 from tests.support.recording_fs import RecordingFs

@@ -11,7 +11,7 @@ from objstore.object.handlers.ssync import wanted_of
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime.checksum import crc32c, crc_text
-from objstore.storage.files.resolve import resolve
+from objstore.storage.resolve import resolve
 from objstore.wire.replication.ssync import Offer
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, LineBody, ObjectNode

@@ -111,7 +111,7 @@ def test_a_promise_that_cannot_be_stored_holds_nobody_off(tmp_path, effect):
 
 
 def test_a_deferred_row_is_synced_with_its_directories(tmp_path):
-    from objstore.storage.files.outbox.pending import DeferredUpdate
+    from objstore.storage.outbox.pending import DeferredUpdate
 
     update = DeferredUpdate("PUT", "a", "c", "o", {"x-size": "1"})
     fs = effects_of(tmp_path, lambda engine: engine.defer("sda", 0, "0" * 29 + "abc", ts(NEW), update))

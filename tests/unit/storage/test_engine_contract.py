@@ -5,9 +5,9 @@ import pytest
 from objstore.core.errors import Conflict, DeviceUnavailable, LostPromise, Promised
 from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import Absent
-from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.promises import HELD_S, KEPT_S
 from objstore.storage.memory import MemoryEngine
+from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.promises import HELD_S, KEPT_S
 from objstore.wire.consistency.promise import WriteOrder
 from tests.support.clock import SimClock
 from tests.support.objects import make_address, make_disk_engine, put, ts

@@ -11,7 +11,7 @@ from objstore.core.errors import Corrupt
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from objstore.storage.files.cleanup import CleaningRules, clean
-from objstore.storage.files.resolve import overflow_owner, resolve
+from objstore.storage.resolve import overflow_owner, resolve
 from tests.support.clock import SimClock
 from tests.support.memory_files import MEMORY, has_attributes
 from tests.support.objects import directory_of, make_address, make_disk_engine, names_of, put, ts

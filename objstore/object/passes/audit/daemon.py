@@ -15,7 +15,7 @@ Invariants:
 3. An interrupted audit resumes where it stopped (object/passes/audit/state.py).
 
 The auditor also removes old files of interrupted writes from each drive's tmp directories
-(storage/files/temporaries.py). See doc/formats/objects.md.
+(storage/temporaries.py). See doc/formats/objects.md.
 """
 
 from __future__ import annotations
@@ -63,9 +63,9 @@ from objstore.storage.files.audit import AuditFailure, data_size, examine, remov
 from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout, ObjectAddress
-from objstore.storage.files.resolve import data_name
-from objstore.storage.files.temporaries import old_temporaries, remove_old
 from objstore.storage.integrity import body_problem, client_checksum_problem
+from objstore.storage.resolve import data_name
+from objstore.storage.temporaries import old_temporaries, remove_old
 
 READ_AT_ONCE_BYTES = 4 << 20
 """The number of bytes that a thread reads between two checks of the rate limit."""

@@ -53,10 +53,10 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engine
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import boot_id, unsafe_since
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.removal import remove_confirmed, remove_partition
 from objstore.storage.files.replica import ObjectReplica, inventory, suffixes
+from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
 from objstore.wire.replication.summaries import PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from objstore.object.passes.update.plan import row_for_many
-from objstore.storage.files.outbox.pending_scan import AsyncPending
+from objstore.storage.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import ContainerUpdate, update_request
 
 Numbers = tuple[int, ...]

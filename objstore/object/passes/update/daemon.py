@@ -41,10 +41,10 @@ from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox import pending
-from objstore.storage.files.outbox.intent_markers import boot_id
-from objstore.storage.files.outbox.pending_scan import AsyncPending, BadPendingFile, PendingWindow, windows
-from objstore.storage.files.quarantine import move_to_quarantine, quarantined
+from objstore.storage.outbox import pending
+from objstore.storage.outbox.intent_markers import boot_id
+from objstore.storage.outbox.pending_scan import AsyncPending, BadPendingFile, PendingWindow, windows
+from objstore.storage.quarantine import move_to_quarantine, quarantined
 from objstore.wire.container_update import Redirect
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.request import POLICY_INDEX

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 
 from objstore.core.errors import BadRequest
 from objstore.object.updates.delivery import MAX_ROWS
-from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.outbox.pending_scan import AsyncPending
+from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import UNSHARDED, ContainerUpdate, Redirect, decode
 from objstore.wire.request import POLICY_INDEX
 from objstore.wire.shard_range import may_hold_rows

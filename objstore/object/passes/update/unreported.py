@@ -1,7 +1,7 @@
 """Recovers the container updates of an object server that was killed before it could send them. The object updater runs
 it.
 
-An intent marker whose process has ended (storage/files/outbox/intent_markers.py) gives the start of the affected
+An intent marker whose process has ended (storage/outbox/intent_markers.py) gives the start of the affected
 period. An object committed since then is in a suffix that was invalidated before the commit (storage/files/hashes.py),
 and its directory has changed since then. Only a few partitions are therefore inspected, and only the affected files are
 opened.
@@ -22,10 +22,10 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import CONTENT_TYPE
 from objstore.storage.files.hashes import INVALID, PICKLE
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox import intent_markers, pending
-from objstore.storage.files.outbox.pending import DeferredUpdate
 from objstore.storage.files.reader import DamagedObject
 from objstore.storage.files.replica import OpenReplica, is_hash, open_replica, suffixes
+from objstore.storage.outbox import intent_markers, pending
+from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.expiry_queue import ExpiryQueue
 

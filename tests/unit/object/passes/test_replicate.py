@@ -11,7 +11,7 @@ from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.model import Ring, RingHeader
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import abandoned, boot_id, create_marker
+from objstore.storage.outbox.intent_markers import abandoned, boot_id, create_marker
 from tests.support.clock import SimClock
 from tests.support.replication import RECENT, make_replicator, run_pass
 

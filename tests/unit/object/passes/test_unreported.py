@@ -11,8 +11,8 @@ from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import MARGIN_NS, boot_id, create_marker
-from objstore.storage.files.outbox.pending import DeferredUpdate, decode
+from objstore.storage.outbox.intent_markers import MARGIN_NS, boot_id, create_marker
+from objstore.storage.outbox.pending import DeferredUpdate, decode
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, put, ts
 from tests.support.passes import make_runner

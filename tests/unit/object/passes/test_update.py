@@ -12,8 +12,8 @@ from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox import pending
-from objstore.storage.files.outbox.pending import DeferredUpdate, decode
+from objstore.storage.outbox import pending
+from objstore.storage.outbox.pending import DeferredUpdate, decode
 from objstore.wire.container_update import Redirect
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, ts

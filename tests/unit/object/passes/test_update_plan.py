@@ -3,8 +3,8 @@ import pytest
 from objstore.object.passes.update.oldest import OldestPending
 from objstore.object.passes.update.plan import UpdateDecision, decide, groups, row_for_many
 from objstore.object.updates.delivery import MAX_ROWS
-from objstore.storage.files.outbox.pending import DeferredUpdate
-from objstore.storage.files.outbox.pending_scan import AsyncPending
+from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.outbox.pending_scan import AsyncPending
 from objstore.wire.container_update import Redirect
 from tests.support.objects import ts
 

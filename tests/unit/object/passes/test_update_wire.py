@@ -20,8 +20,8 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox import pending
-from objstore.storage.files.outbox.pending import DeferredUpdate
+from objstore.storage.outbox import pending
+from objstore.storage.outbox.pending import DeferredUpdate
 from tests.replay.wire.sink import Sink
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.passes import make_runner

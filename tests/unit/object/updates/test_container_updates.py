@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.runtime.green import Future
-from objstore.storage.files.outbox import pending
+from objstore.storage.outbox import pending
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"

@@ -166,7 +166,7 @@ def test_it_goes_on_without_one_node_and_stops_without_a_majority(tmp_path):
 
 def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, container, monkeypatch):
     """Its promises are still there, and nobody takes them back."""
-    monkeypatch.setattr("objstore.storage.files.promises.HELD_S", 0.5)
+    monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.5)
     with monkeypatch.context() as patch:
         patch.setattr(
             conditional_write.ConditionalWrite, "carry_out", lambda self, fixed, write: self.admit(fixed) and page(503)

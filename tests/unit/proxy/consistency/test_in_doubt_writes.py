@@ -7,7 +7,7 @@ import pytest
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
 from objstore.proxy.consistency import conditional_write
-from objstore.storage.files import promises
+from objstore.storage import promises
 from tests.support.storage_nodes import StorageNodes
 
 PATH = "/v1/AUTH_a/c/o"

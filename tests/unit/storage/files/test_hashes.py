@@ -12,7 +12,7 @@ from objstore.storage.files import hashes
 from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.hashes import PartitionHashes, hash_parts
 from objstore.storage.files.replica import inventory
-from objstore.storage.files.resolve import resolve
+from objstore.storage.resolve import resolve
 from tests.support.objects import make_address, make_disk_engine, put, ts
 
 ADDRESS = make_address()

@@ -7,9 +7,9 @@ import pytest
 from objstore.core import pickles
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox import pending
-from objstore.storage.files.outbox.pending import DeferredUpdate, decode, encode
-from objstore.storage.files.outbox.pending_scan import windows
+from objstore.storage.outbox import pending
+from objstore.storage.outbox.pending import DeferredUpdate, decode, encode
+from objstore.storage.outbox.pending_scan import windows
 from tests.support.objects import SECRETS, ts
 
 UPDATE = DeferredUpdate("PUT", "AUTH_a", "c", "o ü", {"x-timestamp": ts(1.5).internal, "x-size": "3"}, "unsharded")

@@ -25,7 +25,7 @@ from typing import NamedTuple
 from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.resolve import NOTHING, LiveSet, resolve
+from objstore.storage.resolve import NOTHING, LiveSet, resolve
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 KEPT_S = 5.0

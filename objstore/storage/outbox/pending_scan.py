@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.storage.files.outbox.pending import DeferredUpdate, decode
+from objstore.storage.outbox.pending import DeferredUpdate, decode
 
 READ_AT_ONCE = 4096
 FILE_BYTES_MAX = 1 << 20

@@ -1,4 +1,4 @@
-"""storage/files/outbox/intent_markers.py: what a mark says while its process lives, after a kill, and after a power
+"""storage/outbox/intent_markers.py: what a mark says while its process lives, after a kill, and after a power
 cut."""
 
 import os
@@ -7,7 +7,7 @@ import pytest
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.outbox.intent_markers import (
+from objstore.storage.outbox.intent_markers import (
     MARGIN_NS,
     abandoned,
     create_marker,

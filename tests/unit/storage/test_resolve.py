@@ -1,9 +1,9 @@
-"""storage/files/resolve.py, rule by rule."""
+"""storage/resolve.py, rule by rule."""
 
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.storage.files.resolve import NOTHING, data_name, is_rsync_temporary, meta_name, overflow_name, resolve
+from objstore.storage.resolve import NOTHING, data_name, is_rsync_temporary, meta_name, overflow_name, resolve
 
 A, B, C, D = (f"170000000{n}.00000" for n in range(1, 5))
 SIDE = "0" * 32
