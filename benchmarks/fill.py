@@ -39,8 +39,8 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.partitions import PartitionDirectories
 
 ACCOUNT = "AUTH_admin"

@@ -35,8 +35,8 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.address import ObjectAddress
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.layout import ObjectAddress
 from tests.support.cluster import Cluster, like_a_newcomers
 
 REPOSITORY = Path(__file__).parents[1]

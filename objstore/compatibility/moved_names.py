@@ -568,6 +568,7 @@ MODULES: dict[str, str] = {
     "objstore.storage.examine": "objstore.storage.files.audit",
     "objstore.storage.hashes": "objstore.storage.files.hashes",
     "objstore.storage.layout": "objstore.storage.files.layout",
+    "objstore.storage.memory": "objstore.storage.memory.engine",
     "objstore.storage.merge": "objstore.storage.metadata_merge",
     "objstore.storage.metadata": "objstore.storage.files.metadata",
     "objstore.storage.overlooked": "objstore.storage.files.scrub",
@@ -1149,6 +1150,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.middleware.web.staticweb": {"Visit": "SiteRequest"},
     "objstore.node.assembly": {"completed": "complete_pipeline"},
     "objstore.node.checks": {"checked": "check_cluster_directory"},
+    "objstore.object.app": {"disk_engine": "objstore.compatibility.retired:disk_engine"},
     "objstore.object.consistency.aborted_writes": {"WITHDRAWN_S": "ABORTED_S", "Withdrawals": "AbortedWrites"},
     "objstore.object.consistency.write_notes": {"Notes": "WriteNotes"},
     "objstore.object.handlers.backfill": {"CatchUpHandler": "BackfillHandler"},
@@ -1412,7 +1414,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.s3.protocol.target": {"TAKEN": "RESERVED_NAMES", "Target": "S3Target", "is_taken": "is_reserved"},
     "objstore.s3.swift_tags": {"StorageTags": "SwiftTags"},
     "objstore.storage.client_checksum": {"has_witness": "has_server_checksum"},
-    "objstore.storage.engine": {"Body": "StoredBody", "ChangeMark": "IntentMarker"},
+    "objstore.storage.engine": {"Body": "StoredBody", "ChangeMark": "objstore.storage.outbox.store:IntentMarker"},
     "objstore.storage.files.audit": {"Damaged": "AuditFailure"},
     "objstore.storage.files.hashes": {"partition_stamp": "partition_change_token"},
     "objstore.storage.files.metadata": {"REMEMBERED_BYTES": "CACHED_BLOB_BYTES_MAX"},
@@ -1431,6 +1433,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.storage.promises": {
         "Admission": "WriteAdmission",
         "Machine": "BootTime",
+        "live_in": "objstore.storage.files.reader:live_in",
         "unkept": "unresolved_promises",
     },
     "objstore.storage.quarantine": {"set_aside": "move_to_quarantine"},
@@ -1444,7 +1447,10 @@ NAMES: dict[str, dict[str, str]] = {
         "client_verdict": "client_checksum_problem",
         "metadata_verdict": "metadata_problem",
     },
-    "objstore.storage.memory": {"MemoryMark": "MemoryIntentMarker"},
+    "objstore.storage.memory.engine": {
+        "MemoryBody": "objstore.storage.memory.records:MemoryBody",
+        "MemoryMark": "objstore.compatibility.retired:MemoryIntentMarker",
+    },
     "objstore.wire.batch": {
         "ANSWER_BYTES": "RESPONSE_BYTES",
         "Answered": "BatchItemResponse",
@@ -1571,10 +1577,23 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "objstore.runtime.disk.fs": {"Fs.bypass_cache": "set_direct_io"},
     "objstore.s3.call": {"S3Call.ask_account": "request_account"},
-    "objstore.storage.engine": {"Engine.check_room": "check_free_space"},
-    "objstore.storage.files.engine": {"DiskEngine.check_room": "check_free_space"},
+    "objstore.storage.engine": {
+        "Engine.check_room": "check_free_space",
+        "Engine.defer": "objstore.compatibility.retired:defer",
+        "Engine.mark": "objstore.compatibility.retired:mark",
+    },
+    "objstore.storage.files.engine": {
+        "DiskEngine.check_room": "check_free_space",
+        "DiskEngine.defer": "objstore.compatibility.retired:defer",
+        "DiskEngine.mark": "objstore.compatibility.retired:mark",
+    },
+    "objstore.storage.files.partitions": {"PartitionDirectories.receiving": "objstore.compatibility.retired:receiving"},
     "objstore.storage.promises": {"Promise.holds_off": "blocks_others"},
     "objstore.storage.files.writer": {"DiskWriter.go_past_cache": "enable_direct_io"},
-    "objstore.storage.memory": {"MemoryEngine.check_room": "check_free_space"},
+    "objstore.storage.memory.engine": {
+        "MemoryEngine.check_room": "check_free_space",
+        "MemoryEngine.defer": "objstore.compatibility.retired:defer",
+        "MemoryEngine.mark": "objstore.compatibility.retired:mark",
+    },
 }
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""

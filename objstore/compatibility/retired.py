@@ -3,12 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from objstore.config.cluster import Cluster
 from objstore.core.errors import DeviceUnavailable
+from objstore.core.timestamp import Timestamp
+from objstore.object.app import engine_context
 from objstore.object.response_body import BodyChecker, Quarantine, verified_bytes
+from objstore.object.settings import ObjectServerSettings
+from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.guarded_devices import GuardedDevices
+from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import StoredObject
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.outbox.store import IntentMarker, Outbox
 
 T = TypeVar("T")
 
@@ -36,3 +50,56 @@ def is_quick(threads: DeviceThreads, device: str) -> bool:
 def run_here(threads: DeviceThreads, device: str, function: Callable[..., T], *args: Any, **kwargs: Any) -> T:
     """Calls the function in the caller's thread, without the drive's circuit breaker."""
     return function(*args, **kwargs)
+
+
+def disk_engine(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> DiskEngine:
+    """Returns an object server's file engine, whatever engines its policies use."""
+    given = engine_context(settings, cluster, clock, GuardedDevices(settings.devices, settings.mount_check))
+    return DiskEngine(
+        given.devices,
+        given.secrets,
+        clock,
+        fs=given.fs,
+        reserve=given.reserve,
+        reclaim_age_s=given.reclaim_age_s,
+        settings=given.writes,
+    )
+
+
+def defer(
+    engine: DiskEngine | MemoryEngine,
+    device: str,
+    policy_index: int,
+    hash_hex: str,
+    timestamp: Timestamp,
+    update: DeferredUpdate,
+) -> None:
+    """Calls Outbox.defer() for the drives of an engine."""
+    Outbox(engine.devices, engine.fs).defer(device, policy_index, hash_hex, timestamp, update)
+
+
+def mark(engine: DiskEngine | MemoryEngine, device: str, since_ns: int) -> IntentMarker:
+    """Calls Outbox.mark() for the drives of an engine."""
+    return Outbox(engine.devices, engine.fs).mark(device, since_ns)
+
+
+def receiving(places: PartitionDirectories, device: str, slots: int, timeout_s: float) -> AbstractContextManager[None]:
+    """Calls ReplicationSlots.receiving() for the same drives."""
+    return ReplicationSlots(places.devices, places.fs).receiving(device, slots, timeout_s)
+
+
+@dataclass(slots=True)
+class MemoryIntentMarker:
+    """An intent marker in memory. `values` is the history of its (since_ns, is_idle) values."""
+
+    values: list[tuple[int, bool]]
+    is_abandoned: bool = False
+
+    def set(self, since_ns: int, is_idle: bool) -> None:
+        self.values.append((since_ns, is_idle))
+
+    def is_in_place(self) -> bool:
+        return True
+
+    def abandon(self) -> None:
+        self.is_abandoned = True

@@ -15,7 +15,7 @@ from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import Settings, boolean, choice, names, number, setting, text
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
-from objstore.core.policy import LEGACY_INDEX, LEGACY_NAME, Policies, Policy
+from objstore.core.policy import FILE_ENGINE, LEGACY_INDEX, LEGACY_NAME, MEMORY_ENGINE, Policies, Policy
 
 FILE_NAME = "swift.conf"
 HASH_SECTION = "swift-hash"
@@ -23,6 +23,13 @@ LIMITS_SECTION = "swift-constraints"
 OWN_SECTION = "objstore"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
 _POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
+_ENGINES = {
+    "": FILE_ENGINE,
+    "egg:swift#replication.fs": FILE_ENGINE,
+    "egg:objstore#replication.fs": FILE_ENGINE,
+    # This engine loses every object when its process ends, so no message or sample offers it to operators.
+    "egg:objstore#testing.memory": MEMORY_ENGINE,
+}
 _DEFAULT_LIMITS = Limits()
 
 
@@ -187,7 +194,10 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
     problems += located(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
-    return Policy(index, settings.name, settings.aliases, settings.default, settings.deprecated, settings.policy_type)
+    engine = _ENGINES.get(settings.diskfile_module, FILE_ENGINE)
+    return Policy(
+        index, settings.name, settings.aliases, settings.default, settings.deprecated, settings.policy_type, engine
+    )
 
 
 def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str, str]]:
@@ -198,6 +208,6 @@ def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str,
             invalid.append((key, name, "letters, digits and dashes"))
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
             invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
-    if settings.diskfile_module not in ("", "egg:swift#replication.fs", "egg:objstore#replication.fs"):
+    if settings.diskfile_module not in _ENGINES:
         invalid.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
     return invalid

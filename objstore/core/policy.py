@@ -12,6 +12,8 @@ from functools import lru_cache
 
 LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
+FILE_ENGINE, MEMORY_ENGINE = "files", "memory"
+"""The names of the storage engines (storage/engines.py)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +27,7 @@ class Policy:
     is_default: bool = False
     is_deprecated: bool = False
     policy_type: str = "replication"
+    engine: str = FILE_ENGINE
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -39,12 +39,13 @@ from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.disk.guarded_devices import GuardedDevices
-from objstore.storage.engine import Engine
-from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.writer import WriteSettings
+from objstore.storage.drive import ReplicationSlots
+from objstore.storage.engine import Engine, WriteSettings
+from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.outbox.store import Outbox
 from objstore.wire.batch import METHOD as BATCH
 from objstore.wire.collect import METHOD as COLLECT
 from objstore.wire.consistency.backfill import TIME_BUDGET_S
@@ -67,25 +68,30 @@ def build(
     clock: Clock | None = None,
     engine: Engine | None = None,
     delivery: UpdateDelivery | None = None,
+    outbox: Outbox | None = None,
 ) -> BackendApp:
-    """Builds the application from parsed settings. Tests pass their own clock, engine or delivery."""
+    """Builds the application from parsed settings.
+
+    Tests pass their own clock, outbox or delivery, or an engine that then serves every policy.
+    """
     clock = clock or SystemClock()
-    engine = engine or disk_engine(settings, cluster, clock)
     delivery = delivery or RowDelivery(
         HttpPeers(settings.conn_timeout), clock, settings.container_update_timeout, UnresponsiveServers()
     )
     devices = GuardedDevices(settings.devices, settings.mount_check)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
+    engines = engines_for(cluster.policies, engine_context(settings, cluster, clock, devices))
+    outbox = outbox or Outbox(devices, GreenFs())
     placement = Placement(cluster.swift_dir, cluster.policies)
     placement.read()
     context = ObjectContext(
-        engine=engine,
+        engines=engines if engine is None else dict.fromkeys(engines, engine),
         policies=cluster.policies,
         secrets=cluster.secrets,
         clock=clock,
         settings=settings,
-        updates=ContainerUpdates(delivery, engine, threads, cluster.secrets),
-        changes=OpenChanges(engine, threads, clock),
+        updates=ContainerUpdates(delivery, outbox, threads, cluster.secrets),
+        changes=OpenChanges(outbox, threads, clock),
         threads=threads,
         expiry=ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
@@ -98,16 +104,16 @@ def build(
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))
     read = ReadHandler(context)
     late, aborted = LateWrites(context), AbortedWrites(context)
-    places = PartitionDirectories(devices, GreenFs())
+    slots = ReplicationSlots(devices, GreenFs())
     app = BackendApp(
         "object",
         {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
         {
             "REPLICATE": ReplicateHandler(
-                replication, places, BackfillHandler(replication, places, _calls(settings), _sender(settings))
+                replication, BackfillHandler(replication, _calls(settings), _sender(settings))
             ),
             "SSYNC": SsyncHandler(
-                replication, places, aborted.wrap_replicated(late.wrap_replicated(_writes(replication)))
+                replication, slots, aborted.wrap_replicated(late.wrap_replicated(_writes(replication)))
             ),
         },
         own_handlers={
@@ -115,7 +121,7 @@ def build(
             BATCH: BatchHandler(lambda request: app.respond(request)),
             TIMES: TimesHandler(context),
             PROMISE: PromiseHandler(context, aborted),
-            SPREAD: RepairPushHandler(context, places, _sender(settings), aborted),
+            SPREAD: RepairPushHandler(context, _sender(settings), aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
@@ -151,17 +157,12 @@ def _writes(context: ObjectContext) -> dict[str, Handler]:
     return {"PUT": PutHandler(context), "POST": PostHandler(context), "DELETE": DeleteHandler(context)}
 
 
-def disk_engine(settings: ObjectServerSettings, cluster: Cluster, clock: Clock) -> DiskEngine:
-    return DiskEngine(
-        GuardedDevices(settings.devices, settings.mount_check),
-        cluster.secrets,
-        clock,
-        fs=GreenFs(),
-        reserve=settings.fallocate_reserve,
-        reclaim_age_s=settings.reclaim_age,
-        settings=WriteSettings(
-            bytes_per_sync=settings.mb_per_sync << 20,
-            past_cache_from_bytes=settings.keep_cache_size,
-            preallocate=not settings.disable_fallocate,
-        ),
+def engine_context(settings: ObjectServerSettings, cluster: Cluster, clock: Clock, devices: Devices) -> EngineContext:
+    writes = WriteSettings(
+        bytes_per_sync=settings.mb_per_sync << 20,
+        past_cache_from_bytes=settings.keep_cache_size,
+        preallocate=not settings.disable_fallocate,
+    )
+    return EngineContext(
+        devices, cluster.secrets, clock, GreenFs(), settings.reclaim_age, settings.fallocate_reserve, writes
     )

@@ -20,8 +20,8 @@ from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.intent_markers import OpenChange, OpenChanges
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.engine import CRC_HEADER, Absent, Engine, StoredObject
-from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import CRC_HEADER, Absent, Engine, Engines, StoredObject
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
@@ -34,7 +34,7 @@ _NEVER_KEPT = frozenset({"content-length", "etag", "deleted", CRC_HEADER})
 
 @dataclass(frozen=True)
 class ObjectContext:
-    engine: Engine
+    engines: Engines
     policies: Policies
     secrets: HashSecrets
     clock: Clock
@@ -59,6 +59,10 @@ class ObjectContext:
             raise UnknownPolicy(text)
         return policy.index
 
+    def engine(self, address: ObjectAddress) -> Engine:
+        """Returns the engine of an object's policy."""
+        return self.engines[address.policy_index]
+
     def vote(self, address: ObjectAddress) -> dict[str, str]:
         """Returns the header that marks this replica as stale, or {} if it is in sync.
 
@@ -76,7 +80,7 @@ class ObjectContext:
         return self.threads.read_short(address.device, self._stat, address)
 
     def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        vote, stored = self.vote(address), self.engine.open(address)
+        vote, stored = self.vote(address), self.engine(address).open(address)
         if not isinstance(stored, Absent):
             stored.close()
         return vote, stored

@@ -21,8 +21,8 @@ from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import ThreadJob
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, Writer
-from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.consistency.promise import WriteOrder
 
 P = ParamSpec("P")

@@ -1,5 +1,8 @@
 """Layer 2: the storage of objects on a node.
 
-engine.py defines the Engine contract. files/ implements it with one file per object on a drive, and memory.py
-implements it in memory for tests. The other modules hold pure rules that do not depend on the layout.
+engine.py defines the contract, and engines.py returns the engine of each policy. files/ implements the contract with
+one file for each write, and is private to this package. memory/ implements it in memory, for tests.
+
+drive.py, outbox/, quarantine.py and temporaries.py manage the parts of a drive that are the same for every engine. The
+other modules hold the values of the contract and the rules that all engines share.
 """

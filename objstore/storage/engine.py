@@ -1,7 +1,9 @@
-"""The contract of a storage engine, through which the object server reads and writes objects.
+"""The contract of a storage engine, through which all code outside storage/ reaches stored objects.
 
-DiskEngine (files/engine.py) stores objects as doc/formats/objects.md specifies. MemoryEngine (memory.py) keeps the same
-file names in dictionaries, for tests. The contract suite, test_engine_contract.py, runs against both.
+Engine serves the requests of clients, StoredPartition serves replication and audit, and LocalReader serves a proxy on
+the same node. Each policy has one engine (engines.py). DiskEngine (files/) stores objects as doc/formats/objects.md
+specifies, and MemoryEngine (memory/) keeps them in dictionaries, for tests. The contract suites,
+test_engine_contract.py and test_partition_contract.py, run against both.
 
 Every call may block on a drive, so a server makes it in a native thread of that drive. No call logs or uses green
 primitives. Expected outcomes are returned as values (Absent), and errors are those of core/errors.py.
@@ -9,16 +11,17 @@ primitives. Expected outcomes are returned as values (Absent), and errors are th
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Protocol, Self
 
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.scrub import ScrubResult
-from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.address import ObjectAddress
+from objstore.storage.body import StoredBody
+from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
@@ -46,27 +49,6 @@ class Absent:
     """
 
     timestamp: Timestamp | None = None
-
-
-class StoredBody(Protocol):
-    """The stored bytes of one object, open for reading."""
-
-    @property
-    def fd(self) -> int | None:
-        """A descriptor for sendfile, or None if the body is not in a file."""
-
-    def pread(self, count: int, offset: int) -> bytes: ...
-
-    def pread_cached(self, count: int, offset: int) -> bytes | None:
-        """Reads like pread(), but returns None instead of waiting for the disk."""
-
-    def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
-        """Reads into a buffer and returns the number of bytes read, or None instead of waiting for the disk."""
-
-    def crc32c(self) -> int:
-        """Reads the whole body and returns its CRC32C. Raises OSError."""
-
-    def close(self) -> None: ...
 
 
 @dataclass(slots=True)
@@ -116,6 +98,20 @@ class StoredObject:
         self.close()
 
 
+@dataclass(frozen=True, slots=True)
+class WriteSettings:
+    """The tuning of uploads.
+
+    bytes_per_sync: An upload is flushed after this many bytes, so that a large one does not end in one long stall.
+    past_cache_from_bytes: Larger uploads use direct I/O, which halves the CPU cost and keeps hot data in the page
+    cache.
+    """
+
+    bytes_per_sync: int = 512 << 20
+    past_cache_from_bytes: int = 5 << 20
+    preallocate: bool = True
+
+
 class Writer(Protocol):
     """One upload: calls to write(), followed by commit(). Leaving the `with` block without a commit discards it."""
 
@@ -161,27 +157,111 @@ class Writer(Protocol):
     ) -> None: ...
 
 
-class IntentMarker(Protocol):
-    """A record on a drive of the time since which a process has had unfinished changes there.
+class StoredPartition(Protocol):
+    """One partition on one drive, which need not exist. Objects are identified by the hashes of their names.
 
-    See storage/outbox/intent_markers.py.
+    A handle holds no resource, and is meant for one job or request. Its methods raise OSError if the drive fails.
     """
 
-    def set(self, since_ns: int, is_idle: bool) -> None: ...
+    # Replication
 
-    def is_in_place(self) -> bool: ...
+    def suffixes(self) -> list[str]:
+        """Returns the sorted suffixes that may hold objects."""
 
-    def abandon(self) -> None: ...
+    def inventory(self, suffix: str) -> list[ObjectReplica]:
+        """Returns every object and tombstone of one suffix, sorted by hash, without reading any metadata."""
+
+    def live_sets(self, hashes: Iterable[str]) -> list[LiveSet]:
+        """Returns the live set of each object, or NOTHING for one that does not exist."""
+
+    def body_bytes(self, replicas: Iterable[ObjectReplica]) -> int:
+        """Returns the total size of the objects' bodies. An object that has been replaced or removed counts as 0."""
+
+    def open_replica(self, hash_hex: str) -> OpenReplica | None:
+        """Opens an object or tombstone for sending. Returns None if there is none. Raises DamagedObject."""
+
+    def confirm(self, hashes: Iterable[str]) -> set[str]:
+        """Verifies objects, without reading their bodies, and returns the hashes of those that are intact and durable.
+
+        Corrupt objects are quarantined. The caller may remove another replica in reliance on the result.
+        """
+
+    def replicating(self, timeout_s: float) -> AbstractContextManager[object]:
+        """Returns a context manager that holds the partition's replication lock. Entering it raises LockTimeout.
+
+        The lock has one owner at a time on this node, and does not block clients. The replicator holds it while the
+        primaries confirm a handoff, so a replica can never confirm itself.
+        """
+
+    def remove_confirmed(self, suffix: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
+        """Removes objects of one suffix without leaving tombstones, and returns their number. Raises LockTimeout.
+
+        An object stays if it has changed since inventory() returned it, or was written at or after unsafe_since_ns.
+        """
+
+    def remove_if_empty(self) -> bool:
+        """Removes the partition if it holds nothing, and returns whether it did. Raises LockTimeout."""
+
+    def changed_since(self, since_ns: int) -> Iterator[str]:
+        """Yields the hashes of all objects written here since a wall-clock time, and possibly of some others."""
+
+    # rsync, which is an optional capability
+
+    @property
+    def rsync_directory(self) -> str | None:
+        """The directory whose suffix directories rsync may copy to a peer, or None if only ssync can be used."""
+
+    def prepare_for_rsync(self) -> None:
+        """Creates the directory into which a peer's rsync copies. Does nothing in an engine without rsync."""
+
+    # Audit
+
+    def scan(self) -> tuple[list[str], list[OSError]]:
+        """Returns the hashes to audit, in the order that is cheapest to read, and the errors that hid any others."""
+
+    def stored_size(self, hash_hex: str) -> int | None:
+        """Returns the number of bytes stored for an object's body, whatever its metadata says, or None without one."""
+
+    def examine(self, hash_hex: str) -> StoredObject | Absent:
+        """Opens an object and verifies everything except its body. Raises AuditFailure, and quarantines nothing."""
+
+    def remove_leftovers(self, hash_hex: str, age_s: float) -> int:
+        """Removes an object's leftovers of interrupted transfers that are older than age_s. Returns their number."""
+
+    def upgrade(self, hash_hex: str, data_timestamp: Timestamp) -> None:
+        """Brings an object that has passed its audit up to the current format."""
+
+    def location(self, hash_hex: str) -> str:
+        """Returns a path that identifies an object on this node. It does not block.
+
+        If the engine has a directory for each object, this is that directory. Otherwise nothing exists at the path.
+        """
+
+
+class LocalReader(Protocol):
+    """An optional capability: reads by a process other than the object server, from the kernel's caches only.
+
+    A read raises OSError instead of waiting for the drive, and never changes anything.
+    """
+
+    def directory(self, drive_path: str, address: ObjectAddress) -> str:
+        """Returns a directory that is unique to an object, and whose times change with every write to the object."""
+
+    def live(self, directory: str) -> LiveSet:
+        """Returns the live set of the object in a directory."""
+
+    def open(self, directory: str, address: ObjectAddress) -> StoredObject | Absent:
+        """Opens the object in a directory. Raises DamagedObject or NameMismatch."""
 
 
 class Engine(Protocol):
-    """The objects on the drives of one node.
+    """The objects on the drives of one node. One instance serves all policies that use its kind of engine.
 
     Every method that writes an object can raise these errors:
 
     Promised: A promise to another write blocks this write.
-    LostPromise: The order is Order.PROMISED, but the write holds no valid promise.
-    Conflict: The order is not Order.BY_DATE, and a newer version is stored.
+    LostPromise: The order is WriteOrder.PROMISED, but the write holds no valid promise.
+    Conflict: The order is not WriteOrder.BY_DATE, and a newer version is stored.
     """
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
@@ -281,16 +361,29 @@ class Engine(Protocol):
     def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
         """Scrubs a partition, and returns the suffixes that need rehashing although they are not invalidated.
 
-        See storage/files/scrub.py.
+        They have changed out of band, or hold a tombstone that has reached the reclaim age. A quick scrub may miss
+        some of them.
         """
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         """Marks suffixes for rehashing. Does nothing if the partition does not exist."""
 
-    def defer(
-        self, device: str, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
-    ) -> None:
-        """Durably stores a container update as an async pending, for the object updater."""
+    def partitions(self, device: str, policy_index: int) -> list[str]:
+        """Returns the partitions that exist on a drive, in any order. Raises DeviceUnavailable or OSError."""
 
-    def mark(self, device: str, since_ns: int) -> IntentMarker:
-        """Durably creates this process's intent marker on a drive, with changes open since since_ns."""
+    def partition(self, device: str, policy_index: int, partition: str) -> StoredPartition:
+        """Returns a handle for a partition. It checks only the drive, so the hub may call it.
+
+        Raises DeviceUnavailable.
+        """
+
+    def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
+        """Returns the change token of each partition (core/change_tokens.py), whether or not it exists.
+
+        A token other than UNSTABLE is returned again only while the partition's hashes are unchanged. now_s is the
+        wall-clock time. Raises DeviceUnavailable.
+        """
+
+
+Engines = Mapping[int, Engine]
+"""The engine of each policy, by the policy's index."""

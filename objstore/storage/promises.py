@@ -1,7 +1,7 @@
 """Promises, which isolate a conditional write from all other writes (proxy/consistency/conditional_write.py).
 
-    <device>/tmp[-N]/promise-<hash>     timestamp, monotonic seconds, boot id and live names, separated by spaces
-    …/promise-<hash>-earlier            the newest unresolved promise that a later promise has replaced
+An engine keeps two promises for an object: the last one, and the newest unresolved one that a later promise has
+replaced. A promise's file holds its timestamp, monotonic seconds, boot id and live names, separated by spaces.
 
 A proxy that wants to write only if an object is unchanged first obtains a promise from each of its servers, as in
 Paxos. A server that has promised accepts no write with an earlier timestamp. It accepts the promised write only while
@@ -18,14 +18,13 @@ A promise whose write never arrived shows that another server may have that writ
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.resolve import NOTHING, LiveSet, resolve
+from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 KEPT_S = 5.0
@@ -137,14 +136,6 @@ class WriteAdmission(NamedTuple):
         if self.timestamp < found.timestamp:
             return True
         return self.is_post and self.timestamp > found.timestamp and found.names == live().names
-
-
-def live_in(directory: str) -> LiveSet:
-    """Returns the live set of a hash directory, which need not exist. Raises OSError."""
-    try:
-        return resolve(os.listdir(directory))
-    except (FileNotFoundError, NotADirectoryError):
-        return NOTHING
 
 
 def refuse_newer(name: str, live: LiveSet, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:

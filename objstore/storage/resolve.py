@@ -1,6 +1,7 @@
 """The pure rules that select the live files of a hash directory from their names.
 
-Every decision of a reader, writer, hasher or auditor about an object starts from this live set.
+Every decision of a reader, writer, hasher or auditor about an object starts from this live set. An engine that has
+no file for each write uses the same names for its records, so that replicas agree whatever their engine.
 
     1402464677.04188.data                the object's body and metadata
     1402464690.00000.meta                the user metadata of a later POST
@@ -205,3 +206,18 @@ def _newer_content_type(metas: list[ObjectFile], meta: ObjectFile | None) -> Obj
 
 
 _NEVER = Timestamp(0)
+
+
+def hash_parts(live: LiveSet) -> list[str]:
+    """Returns what one hash directory contributes to its suffix hash: the live timestamps and file types, in order.
+
+    A POST without data is never served and does not count. It is left behind on a replica that accepted the POST before
+    it received an older DELETE.
+    """
+    if live.data is None:
+        return [live.tombstone.timestamp.internal + TOMBSTONE] if live.tombstone is not None else []
+    parts = [live.meta.timestamp.internal + META] if live.meta is not None else []
+    parts.append(live.data.timestamp.internal + DATA)
+    if live.content_type is not None:
+        parts.append(live.content_type.internal + "_ctype")
+    return parts

@@ -39,7 +39,7 @@ from tests.support.clock import SimClock
 from tests.support.databases import LOGGER, NOW, SECRETS, row
 from tests.support.durability import Shadow
 from tests.support.members import make_member, make_members
-from tests.support.objects import directory_of, make_address, make_disk_engine, put, ts
+from tests.support.objects import directory_of, make_address, make_disk_engine, outbox_of, put, ts
 from tests.support.ring_holder import make_etc, node
 from tests.support.rings import make_ring
 
@@ -155,7 +155,7 @@ OBJECTS = {
         fits=lambda found, old, new, is_done: body_of(found) in (None, body_of(old)),
     ),
     "async pending": Operation(
-        changed(lambda engine: engine.defer("sda", 0, "0" * 29 + "abc", ts(NEW), UPDATE)),
+        changed(lambda engine: outbox_of(engine).defer("sda", 0, "0" * 29 + "abc", ts(NEW), UPDATE)),
         kept_rows,
         engine_at,
     ),

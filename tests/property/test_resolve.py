@@ -4,8 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from objstore.core.timestamp import Timestamp
-from objstore.storage.files.hashes import hash_parts
-from objstore.storage.resolve import data_name, meta_name, resolve, tombstone_name
+from objstore.storage.resolve import data_name, hash_parts, meta_name, resolve, tombstone_name
 
 moments = st.builds(Timestamp, st.integers(170_000_000_000_000, 170_000_000_000_009), st.integers(0, 2))
 whole_moments = st.builds(Timestamp, st.integers(170_000_000_000_000, 170_000_000_000_009))

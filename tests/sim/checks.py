@@ -12,11 +12,10 @@ from pathlib import Path
 from objstore.core.policy import policy_directory
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import StoredObject
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.hashes import hash_parts
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.resolve import resolve
+from objstore.storage.resolve import hash_parts, resolve
 from tests.sim.clients import ACCOUNT, OBJECTS, Clients
 from tests.sim.conversation import Answer
 from tests.sim.history import Fate, History, Write

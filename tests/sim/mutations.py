@@ -32,9 +32,10 @@ from objstore.proxy.write import timestamps
 from objstore.replication.databases import replicator
 from objstore.ring import moves
 from objstore.storage import resolve
-from objstore.storage.files import cleanup
 from objstore.storage.files.engine import DiskEngine
+from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.promises import WriteAdmission
+from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
@@ -82,7 +83,7 @@ def _one_is_enough() -> None:
 
 def _tombstones_forgotten() -> None:
     """Tombstones are cleaned away at once."""
-    cleanup.CleaningRules.is_reclaimable = lambda self, file: True
+    CleaningRules.is_reclaimable = lambda self, file: True
 
 
 def _oldest_wins() -> None:
@@ -185,7 +186,7 @@ def _digests_ignored() -> None:
 
 def _promises_forgotten() -> None:
     """A server promises whatever it is asked, and stores what comes."""
-    DiskEngine.promise = lambda *_: None
+    DiskEngine.promise = MemoryEngine.promise = lambda *_: None
     WriteAdmission.check = lambda *_: None
 
 

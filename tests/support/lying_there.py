@@ -19,9 +19,11 @@ from objstore.middleware.objects.slo.headers import OVERRIDE_ETAG, SLO_ETAG
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent
-from objstore.storage.files.audit import AuditFailure, examine
-from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.audit import examine
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.replicas import AuditFailure
 from objstore.storage.resolve import resolve
 
 _BLOCK = 1 << 20

@@ -18,8 +18,9 @@ from objstore.http.body import TransferBody
 from objstore.object.app import build
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.delivery import ContainerReplica
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
-from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.outbox.store import Outbox
 from objstore.wire.container_update import ContainerUpdate
 from tests.support.clock import SimClock
 
@@ -130,6 +131,7 @@ class ObjectNode:
         devices: Iterable[str] = ("sdb1", "sdb2", "sdb3", "sdb4"),
         clock: SimClock | None = None,
         engine: Engine | None = None,
+        outbox: Outbox | None = None,
         accepts_rows: bool = True,
         secrets: HashSecrets = SECRETS,
         **settings: str,
@@ -144,7 +146,7 @@ class ObjectNode:
         values, problems = ObjectServerSettings.from_pairs(pairs)
         assert not problems
         cluster = Cluster(root, secrets, POLICIES, Limits())
-        self.app = build(values, cluster, clock=self.clock, engine=engine, delivery=self.delivery)
+        self.app = build(values, cluster, clock=self.clock, engine=engine, outbox=outbox, delivery=self.delivery)
 
     def call(
         self,

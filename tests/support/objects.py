@@ -8,10 +8,11 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import Engine
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import Engine, WriteSettings
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.writer import WriteSettings
+from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.outbox.store import Outbox
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
@@ -36,6 +37,16 @@ def make_disk_engine(
 ) -> DiskEngine:
     (root / "sda").mkdir(parents=True, exist_ok=True)
     return DiskEngine(Devices(root, mount_check=False), SECRETS, clock or SimClock(), fs=fs, settings=settings)
+
+
+def make_memory_engine(root: Path, clock: SimClock | None = None) -> MemoryEngine:
+    (root / "sda").mkdir(parents=True, exist_ok=True)
+    return MemoryEngine(Devices(root, mount_check=False), clock or SimClock())
+
+
+def outbox_of(engine: DiskEngine | MemoryEngine) -> Outbox:
+    """Returns the outbox on the drives of an engine."""
+    return Outbox(engine.devices, engine.fs)
 
 
 def put(

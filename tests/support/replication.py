@@ -33,9 +33,9 @@ from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.green_fs import GreenFs
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionDirectories
 
 RECENT = float(int(time.time()) - 3600)
 """An hour ago: far from the age at which tombstones go, for the servers go by the real clock."""
@@ -46,25 +46,24 @@ def make_replicator(nodes, node, *, rsync=None, clock=None, timeout_s=60.0, port
     cluster = load_cluster(nodes.directory)
     clock = clock or SystemClock()
     devices = Devices(nodes.device_root(node), mount_check=False)
-    engine = DiskEngine(devices, cluster.secrets, clock, fs=GreenFs())
     port = port or nodes.port(node, "object")
-    return assemble(engine, devices, cluster, clock, port, rsync=rsync, timeout_s=timeout_s, **rules)
+    return assemble(devices, cluster, clock, port, rsync=rsync, timeout_s=timeout_s, **rules)
 
 
-def assemble(engine, devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rules) -> ObjectReplicator:
-    places = PartitionDirectories(devices, GreenFs())
+def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rules) -> ObjectReplicator:
+    engines = engines_for(cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs()))
     threads = DeviceThreads(2)
     caller = BackendCaller(ConnectionPool(), 10.0, timeout_s)
     calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(10.0, timeout_s)))
     return ObjectReplicator(
-        engine=engine,
-        places=places,
+        engines=engines,
+        devices=devices,
         policies=cluster.policies,
         rings=ObjectRings(cluster.swift_dir, cluster.policies),
         here=LocalServer(frozenset({"127.0.0.1"}), port),
         calls=calls,
         deliverer=ObjectTransfers(
-            engine, places, cluster.secrets, calls, SsyncSender(caller, timeout_s, timeout_s), threads, rsync
+            engines, cluster.secrets, calls, SsyncSender(caller, timeout_s, timeout_s), threads, rsync
         ),
         threads=threads,
         clock=clock,
@@ -239,7 +238,6 @@ class LoneServer:
     def replicator(self, *, rsync=None) -> ObjectReplicator:
         """Of all devices; narrow it by a Scope."""
         return assemble(
-            self._engine(GreenFs()),
             Devices(self.folder / "devices", False),
             Cluster(self.folder, self.secrets, self.policies, Limits()),
             self.clock,

@@ -24,8 +24,8 @@ from objstore.object.consistency.write_notes import WriteNotes, key
 from objstore.object.context import ObjectContext
 from objstore.replication.objects.ssync_sender import SsyncSource
 from objstore.runtime import green
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.replica import OpenReplica
+from objstore.storage.address import ObjectAddress
+from objstore.storage.replicas import OpenReplica
 from objstore.wire.consistency.promise import WritePropagation
 
 ABORTED_S = 5.0

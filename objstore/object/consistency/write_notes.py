@@ -9,7 +9,7 @@ import hashlib
 import mmap
 
 from objstore.core.timestamp import Timestamp
-from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.address import ObjectAddress
 
 _SLOTS = 1 << 15
 _BYTES = 8

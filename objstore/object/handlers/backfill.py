@@ -18,8 +18,6 @@ from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSende
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.replica import body_bytes, inventory
 from objstore.wire.consistency import backfill
 
 
@@ -29,12 +27,10 @@ class BackfillHandler:
     def __init__(
         self,
         context: ObjectContext,
-        places: PartitionDirectories,
         calls: ReplicateCalls,
         sender: SsyncSender,
     ) -> None:
         self._context = context
-        self._places = places
         self._calls = calls
         self._sender = sender
 
@@ -58,8 +54,9 @@ class BackfillHandler:
     def _push_partition(self, node: ReplicaLocation, device: str, subject: SsyncPartition) -> bool:
         """Pushes a partition to a replica, and returns whether that replica now has everything that this drive has."""
         context, threads = self._context, self._context.threads
-        path = self._places.path(device, subject.policy_index, subject.partition)
-        hashes = partial(context.engine.hashes, device, subject.policy_index, subject.partition, relist=True)
+        engine = context.engines[subject.policy_index]
+        partition = engine.partition(device, subject.policy_index, subject.partition)
+        hashes = partial(engine.hashes, device, subject.policy_index, subject.partition, relist=True)
         try:
             local = threads.read(device, hashes)
             if not local:
@@ -68,12 +65,12 @@ class BackfillHandler:
             if isinstance(remote, NodeFailure):
                 return False
             wanting = differing(local, remote.by_suffix)
-            replicas = [each for suffix in wanting for each in threads.read(device, inventory, path, suffix)]
-            if len(replicas) > SMALL_OBJECTS or threads.read(device, body_bytes, path, replicas) > SMALL_BYTES:
+            replicas = [each for suffix in wanting for each in threads.read(device, partition.inventory, suffix)]
+            if len(replicas) > SMALL_OBJECTS or threads.read(device, partition.body_bytes, replicas) > SMALL_BYTES:
                 return False
             if not replicas:
                 return True
-            source = DriveSource(context.engine, self._places, context.secrets, threads, device, subject)
+            source = DriveSource(engine, context.secrets, threads, device, subject)
             return self._sender.synchronise(node, subject, replicas, source).failure is None
         except (DomainError, OSError) as error:
             context.logger.warning("device=%s partition=%s: backfill failed: %s", device, subject.partition, error)

@@ -71,7 +71,7 @@ class CollectHandler:
         context = self._context
         try:
             path = backend_path(wsgi_of(f"/{device}/{wanted.partition}{wanted.name}"), 5, 5)
-            stored = context.engine.open(context.address(path, index))
+            stored = context.engines[index].open(context.address(path, index))
         except (DomainError, UnicodeError):
             return None
         if not isinstance(stored, StoredObject):

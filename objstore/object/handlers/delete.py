@@ -24,8 +24,8 @@ from objstore.object.updates.container_updates import (
     cause_of,
     container_replicas,
 )
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
-from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.object_change import TYPE, if_delete_at, next_part_power
@@ -84,7 +84,7 @@ class DeleteHandler:
         timestamp: Timestamp,
     ) -> MoreHeaders:
         part_power, order = next_part_power(request.header), WriteOrder.of(request.header)
-        engine = self._context.engine
+        engine = self._context.engine(address)
         replicas = container_replicas(request, path)
         with self._context.change(request, address.device) as change:
             change.begin()

@@ -16,7 +16,7 @@ from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.object.updates.container_updates import NO_FOOTERS, RowUpdate, cause_of, queue_replicas
-from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.address import ObjectAddress
 from objstore.wire.object_change import cleans_queue, is_replicated
 from objstore.wire.update_targets import QUEUE_CONTAINER
 

@@ -25,8 +25,8 @@ from objstore.object.updates.container_updates import (
     cause_of,
     container_replicas,
 )
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
-from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listed
@@ -98,7 +98,7 @@ class PostHandler:
             headers[CONTENT_TYPE] = content_type
         part_power = next_part_power(request.header)
         order = WriteOrder.of(request.header)
-        engine = self._context.engine
+        engine = self._context.engine(address)
         self._context.threads.run_short(
             address.device,
             lambda: engine.post(address, timestamp, headers, posted_at, next_part_power=part_power, order=order),

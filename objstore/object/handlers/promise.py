@@ -13,7 +13,7 @@ from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.times import times_response
 from objstore.runtime import green
-from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.address import ObjectAddress
 from objstore.storage.promises import HELD_S
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder, is_abort, seen_in, unresolved_headers
 from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
@@ -53,10 +53,10 @@ class PromiseHandler:
             primaries = {*devices_in(request.header(TO)), *devices_in(own.get(PRIMARIES))}
             own |= self._withdrawals.withdraw(address, timestamp, primaries).headers()
         elif is_abort(request.header):
-            context.threads.run_short(address.device, context.engine.withdraw, address, timestamp)
+            context.threads.run_short(address.device, context.engine(address).withdraw, address, timestamp)
         else:
             context.threads.run_short(
-                address.device, context.engine.promise, address, timestamp, *seen_in(request.header)
+                address.device, context.engine(address).promise, address, timestamp, *seen_in(request.header)
             )
             own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
         return Response(HTTPStatus.NO_CONTENT, own)
@@ -69,4 +69,4 @@ class PromiseHandler:
         return response
 
     def _unresolved(self, address: ObjectAddress) -> list[UnresolvedPromise]:
-        return self._context.threads.read_short(address.device, self._context.engine.unkept, address)
+        return self._context.threads.read_short(address.device, self._context.engine(address).unkept, address)

@@ -37,8 +37,8 @@ from objstore.object.updates.container_updates import (
 )
 from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
-from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.object_change import is_replicated, next_part_power
@@ -93,8 +93,8 @@ class PutHandler:
             return replaced
         if upload.length is None or upload.length >= self._context.settings.network_chunk_size:
             # A shorter body is received first, and refused when it is stored if there is no space.
-            device = upload.address.device
-            self._context.threads.read_short(device, self._context.engine.check_free_space, device, upload.length or 0)
+            device, engine = upload.address.device, self._context.engine(upload.address)
+            self._context.threads.read_short(device, engine.check_free_space, device, upload.length or 0)
         body = _Body(self._context, request, upload, replaced.later)
         with self._context.change(request, upload.address.device) as change:
             with body.intake:
@@ -228,7 +228,7 @@ class _Body:
         self.is_framed = self._framing is not None
         self._crc_of_copy = None if self._framing else _crc_of_copy(request)
         self.intake = UploadReceiver(
-            context.engine,
+            context.engine(upload.address),
             context.threads,
             context.clock,
             upload.address,

@@ -28,8 +28,8 @@ from objstore.object.response_body import (
     verified_bytes,
 )
 from objstore.peers.local.objects import object_headers
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
-from objstore.storage.files.layout import ObjectAddress
 from objstore.wire.object_read import absence, compared_etag, is_sent_whole, opens_expired
 
 
@@ -52,7 +52,7 @@ class ReadHandler:
         """Opens the object and builds the response. All of it runs in a thread of the drive, so a small object costs
         one thread switch."""
         sync_headers = self._context.vote(address)
-        stored = self._context.engine.open(address)
+        stored = self._context.engine(address).open(address)
         if isinstance(stored, Absent):
             return sync_headers, plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
         try:
@@ -156,7 +156,9 @@ def body_checker(context: ObjectContext, stored: StoredObject) -> BodyChecker:
 def quarantine_object(context: ObjectContext, stored: StoredObject, problem: str) -> None:
     """Quarantines a corrupt object if it is still there, and logs that."""
     address = stored.address
-    where = context.threads.run_short(address.device, context.engine.quarantine, address, stored.data_timestamp)
+    where = context.threads.run_short(
+        address.device, context.engine(address).quarantine, address, stored.data_timestamp
+    )
     context.logger.error(
         "device=%s partition=%s name=%r: quarantined to %s: %s",
         address.device, address.partition, address.name, where, problem,

@@ -17,16 +17,15 @@ from objstore.object.context import ObjectContext
 from objstore.replication import in_sync_cache
 from objstore.replication.objects.digest_exchange import summarise
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.files.partitions import PartitionDirectories, is_partition
+from objstore.storage.address import is_partition
 from objstore.wire.consistency import backfill
 from objstore.wire.replication import change_tokens, replicate_objects, summaries
 
 
 class ReplicateHandler:
-    def __init__(self, context: ObjectContext, places: PartitionDirectories, bring: Handler) -> None:
+    def __init__(self, context: ObjectContext, bring: Handler) -> None:
         """Creates the handler. `bring` handles backfill requests."""
         self._context = context
-        self._places = places
         self._backfill = bring
 
     def __call__(self, request: Request) -> Response:
@@ -34,7 +33,7 @@ class ReplicateHandler:
             return self._backfill(request)
         path = request.backend_path(2, 3)
         policy_index = self._context.policy_index(request)
-        engine, threads = self._context.engine, self._context.threads
+        engine, threads = self._context.engines[policy_index], self._context.threads
         if change_tokens.is_request(request.header):
             return in_sync_cache.respond(request, partial(self._stamps, path.device, policy_index))
         if summaries.is_request(request.header):
@@ -51,8 +50,7 @@ class ReplicateHandler:
             )
             if not value and is_partition(path.partition):
                 # The caller will push what is missing, and rsync does not create the partition's parent directories.
-                directory = self._places.path(path.device, policy_index, path.partition)
-                self._write(path.device, partial(self._places.fs.make_directories, directory))
+                self._write(path.device, engine.partition(path.device, policy_index, path.partition).prepare_for_rsync)
         else:
             suffixes = replicate_objects.suffixes_in(path.account)
             self._write(path.device, partial(engine.invalidate, path.device, policy_index, path.partition, suffixes))
@@ -68,12 +66,12 @@ class ReplicateHandler:
         context = self._context
         requested = summaries.parse_request(request.body.read(summaries.REQUEST_BYTES + 1))
         found = context.threads.read(
-            device, summarise, context.engine, self._places, context.clock, device, policy_index, requested
+            device, summarise, context.engines[policy_index], context.clock, device, policy_index, requested
         )
         return Response(
             HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.encode_response(found.values())
         )
 
     def _stamps(self, device: str, policy_index: int, partitions: Sequence[int]) -> list[bytes]:
-        now_s = self._context.clock.now().seconds
-        return self._context.threads.read(device, self._places.stamps, device, policy_index, partitions, now_s)
+        engine, now_s = self._context.engines[policy_index], self._context.clock.now().seconds
+        return self._context.threads.read(device, engine.change_tokens, device, policy_index, partitions, now_s)

@@ -26,16 +26,16 @@ from objstore.http.wsgi.response import HTML, Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody, request_of
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionDirectories, is_partition
-from objstore.storage.files.reader import DamagedObject
-from objstore.storage.files.replica import confirm, live_sets, sync_parents, times_of
+from objstore.storage.address import is_partition
+from objstore.storage.drive import ReplicationSlots
+from objstore.storage.engine import StoredPartition
+from objstore.storage.replicas import times_of
 from objstore.storage.resolve import LiveSet
 from objstore.wire.replication import ssync
 from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
 OFFERS_PER_BATCH = 500
-"""The number of hash directories that are listed in one call to a native thread."""
+"""The number of objects that are looked up in one call to a native thread."""
 OFFERS_MAX = 1 << 22
 _ACCEPTABLE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
 """The statuses that do not count as failures.
@@ -80,14 +80,14 @@ class SsyncHandler:
     """
 
     context: ObjectContext
-    places: PartitionDirectories
+    slots: ReplicationSlots
     verbs: Mapping[str, Handler]
     _sessions: int = field(default=0, init=False)
 
     def __call__(self, request: Request) -> Response:
         path = request.backend_path(2, 2)
         policy_index = self.context.policy_index(request)
-        self.places.path(path.device, policy_index, path.partition)  # An unavailable drive gets 507 first.
+        self.slots.devices.path(path.device)  # An unavailable drive gets 507 first.
         purpose = Purpose.of(request.header)
         if self._sessions >= self.context.settings.replication_concurrency and not purpose.is_urgent:
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many concurrent SSYNC sessions")
@@ -144,10 +144,10 @@ class SsyncHandler:
     def _lock(self, session: _Session, stack: ExitStack) -> None:
         settings, device = self.context.settings, session.device
         timeout_s = settings.replication_lock_timeout
-        slot = self.places.receiving(device, settings.replication_concurrency_per_device, timeout_s)
+        slot = self.slots.receiving(device, settings.replication_concurrency_per_device, timeout_s)
         stack.enter_context(self.context.threads.holding(device, slot))
         if is_partition(session.partition):
-            lock = self.places.replicating(device, session.policy_index, session.partition, timeout_s)
+            lock = self._partition(session).replicating(timeout_s)
             stack.enter_context(self.context.threads.holding(device, lock))
 
     def _missing(self, session: _Session, body: DetachableBody) -> list[str]:
@@ -174,34 +174,16 @@ class SsyncHandler:
         return offer
 
     def _compare_offers(self, session: _Session, offers: list[Offer]) -> list[WantedParts]:
-        path = self.places.path(session.device, session.policy_index, session.partition)
+        partition = self._partition(session)
         hashes = [offer.hash_hex for offer in offers]
-        found = self.context.threads.read(session.device, live_sets, path, hashes)
+        found = self.context.threads.read(session.device, partition.live_sets, hashes)
         wanted = [wanted_of(offer, live) for offer, live in zip(offers, found, strict=True)]
         if session.purpose.is_confirming:
-            stored = [offer for offer, want in zip(offers, wanted, strict=True) if want is None]
-            damaged = self.context.threads.run(session.device, self._confirm, session, path, stored)
+            stored = [hash_hex for hash_hex, want in zip(hashes, wanted, strict=True) if want is None]
+            intact = self.context.threads.run(session.device, partition.confirm, stored)
+            damaged = [WantedParts(hash_hex, True, True) for hash_hex in stored if hash_hex not in intact]
             return [want for want in wanted if want is not None] + damaged
         return [want for want in wanted if want is not None]
-
-    def _confirm(self, session: _Session, path: str, offers: list[Offer]) -> list[WantedParts]:
-        """Verifies and syncs stored objects, in a native thread. Returns those that must be resent, and quarantines the
-        corrupt ones."""
-        fs, damaged, sound = self.places.fs, [], []
-        for offer in offers:
-            try:
-                is_sound = confirm(fs, path, offer.hash_hex, self.context.secrets)
-            except DamagedObject:
-                address = ObjectAddress(session.device, session.partition, session.policy_index, "", offer.hash_hex)
-                self.context.engine.quarantine(address)
-                is_sound = False
-            if is_sound:
-                sound.append(offer.hash_hex)
-            else:
-                damaged.append(WantedParts(offer.hash_hex, True, True))
-        if sound:
-            sync_parents(fs, path, sound)
-        return damaged
 
     def _updates(self, session: _Session, body: DetachableBody) -> None:
         _expect(body, ssync.UPDATES_START)
@@ -257,6 +239,10 @@ class SsyncHandler:
         is_hopeless = outcome.failures > settings.replication_failure_ratio * max(1, outcome.successes)
         if outcome.failures >= settings.replication_failure_threshold and is_hopeless:
             raise _Failed(HTTPStatus.INTERNAL_SERVER_ERROR, f"too many failures; first: {outcome.first}")
+
+    def _partition(self, session: _Session) -> StoredPartition:
+        engine = self.context.engines[session.policy_index]
+        return engine.partition(session.device, session.policy_index, session.partition)
 
     def _fits(self, session: _Session, hash_hex: str) -> bool:
         return self.context.placement.fits(session.policy_index, session.partition, hash_hex)

@@ -21,9 +21,8 @@ from objstore.object.context import ObjectContext
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.replica import ObjectReplica, times_of
+from objstore.storage.address import ObjectAddress
+from objstore.storage.replicas import ObjectReplica, times_of
 from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line
 from objstore.wire.object_read import CHANGED, WRITTEN
 
@@ -58,7 +57,7 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
     """Returns the response to TIMES."""
     primaries = context.primaries(address)
     sync_headers, live = context.threads.read_short(
-        address.device, lambda: (context.vote(address), context.engine.live(address))
+        address.device, lambda: (context.vote(address), context.engine(address).live(address))
     )
     headers = sync_headers | primaries
     if live.timestamp is not None:
@@ -72,11 +71,8 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
 class RepairPushHandler:
     """The handler of SPREAD."""
 
-    def __init__(
-        self, context: ObjectContext, places: PartitionDirectories, sender: SsyncSender, withdrawals: AbortedWrites
-    ) -> None:
+    def __init__(self, context: ObjectContext, sender: SsyncSender, withdrawals: AbortedWrites) -> None:
         self._context = context
-        self._places = places
         self._sender = sender
         self._withdrawals = withdrawals
 
@@ -92,14 +88,12 @@ class RepairPushHandler:
 
     def _push(self, address: ObjectAddress, targets: Iterable[int]) -> Response:
         context = self._context
-        live = context.threads.read_short(address.device, context.engine.live, address)
+        live = context.threads.read_short(address.device, context.engine(address).live, address)
         times = times_of(live)
         repaired = []
         if times is not None:
             subject = SsyncPartition(address.policy_index, address.partition)
-            source = DriveSource(
-                context.engine, self._places, context.secrets, context.threads, address.device, subject
-            )
+            source = DriveSource(context.engine(address), context.secrets, context.threads, address.device, subject)
             replica = ObjectReplica(address.hash_hex, times, live.names)
             for node in context.placement.nodes(address.policy_index, targets):
                 guarded = self._withdrawals.giving(source, address, node.id)

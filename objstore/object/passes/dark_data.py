@@ -34,7 +34,8 @@ from objstore.peers.queue_rows import direct_client
 from objstore.ring.model import Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.address import ObjectAddress
+from objstore.storage.drive import DriveDirectories
 from objstore.wire.container_info import known_policy, lists_objects_of, may_be_sharded
 from objstore.wire.request import of_policy
 
@@ -173,7 +174,7 @@ def _names(body: bytes) -> list[object]:
 
 def _is_row_waiting(devices_root: str, address: ObjectAddress) -> bool:
     """Returns whether the object has an async pending on its drive. Returns True if that cannot be determined."""
-    directory = f"{DeviceLayout(f'{devices_root}/{address.device}').pending(address.policy_index)}/{address.suffix}"
+    directory = f"{DriveDirectories(f'{devices_root}/{address.device}').pending(address.policy_index)}/{address.suffix}"
     try:
         return any(name.startswith(address.hash_hex) for name in os.listdir(directory))
     except (FileNotFoundError, NotADirectoryError):

@@ -29,7 +29,7 @@ from typing import Protocol
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
-from objstore.storage.files.layout import ObjectAddress
+from objstore.storage.address import ObjectAddress
 
 GROUP = "objstore.object_audit_watcher"
 KEEP, DELETE, QUARANTINE = "keep", "delete", "quarantine"
@@ -43,7 +43,8 @@ class SeenObject:
 
     address: The object's address, including its name.
     headers: Its effective metadata, with lower-case names.
-    directory: The directory that holds its files.
+    directory: The directory that holds its files. If the policy's engine has no directory for each object, this is a
+    path that identifies the object and does not exist, as if the object had just been removed.
     """
 
     address: ObjectAddress

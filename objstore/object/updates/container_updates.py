@@ -20,8 +20,8 @@ from objstore.http.wsgi.request import Request
 from objstore.object.updates.delivery import ContainerReplica
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import spawn
-from objstore.storage.engine import Engine
 from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.outbox.store import Outbox
 from objstore.wire import update_targets
 from objstore.wire.container_update import UNSHARDED, Cause, ContainerUpdate
 from objstore.wire.header_values import Header
@@ -73,9 +73,9 @@ NO_MORE_HEADERS: MoreHeaders = NO_FOOTERS
 class ContainerUpdates:
     """Sends container updates, and stores those that cannot be sent."""
 
-    def __init__(self, delivery: UpdateDelivery, engine: Engine, threads: DeviceThreads, secrets: HashSecrets) -> None:
+    def __init__(self, delivery: UpdateDelivery, outbox: Outbox, threads: DeviceThreads, secrets: HashSecrets) -> None:
         self._delivery = delivery
-        self._engine = engine
+        self._outbox = outbox
         self._threads = threads
         self._secrets = secrets
 
@@ -130,7 +130,7 @@ class ContainerUpdates:
             row.op, row.account, row.container, row.obj, row.headers(), replicas.db_state, replicas.container_path
         )
         digest = self._secrets.hash_path(row.account, row.container, row.obj)
-        self._threads.run(device, self._engine.defer, device, policy_index, digest, row.changed_at, update)
+        self._threads.run(device, self._outbox.defer, device, policy_index, digest, row.changed_at, update)
 
 
 def cause_of(request: Request) -> Cause:

@@ -22,7 +22,7 @@ from objstore.core.errors import DomainError, LostPromise, Promised
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.green import Future, call_after, spawn
-from objstore.storage.engine import Engine, IntentMarker
+from objstore.storage.outbox.store import IntentMarker, Outbox
 
 CHECK_EVERY_NS = 10_000_000_000
 """The interval at which the marker's existence is checked. It disappears when a drive is replaced."""
@@ -98,12 +98,12 @@ class OpenChanges:
 
     def __init__(
         self,
-        engine: Engine,
+        outbox: Outbox,
         threads: DeviceThreads,
         clock: Clock,
         later: Callable[[float, Callable[[], object]], object] = call_after,
     ) -> None:
-        self._engine = engine
+        self._outbox = outbox
         self._threads = threads
         self._clock = clock
         self._later = later
@@ -182,7 +182,7 @@ class OpenChanges:
     def _device(self, device: str, now_ns: int) -> _Device:
         state = self._devices.get(device)
         if state is None:
-            mark = self._threads.run(device, self._engine.mark, device, now_ns)
+            mark = self._threads.run(device, self._outbox.mark, device, now_ns)
             state = self._devices.setdefault(device, _Device(mark, now_ns, now_ns))
             if state.mark is not mark:  # Another green thread has created one first.
                 self._threads.release(device, partial(_retire, mark, now_ns))
@@ -200,7 +200,7 @@ class OpenChanges:
         state.is_renewing = True
         try:
             since_ns = next(iter(state.began.values()), self._now_ns())
-            mark = self._threads.run(device, self._engine.mark, device, since_ns)
+            mark = self._threads.run(device, self._outbox.mark, device, since_ns)
             while state.saying is not None:
                 state.saying.wait()
         finally:

@@ -5,7 +5,8 @@ A proxy and an object server on one node see the same files. If the kernel has a
 parsed or routed, and no other process is woken.
 
 All other reads go to the server: large bodies, conditions and ranges, objects that expire or do not exist, copies that
-look damaged or are stale, and anything that would wait for the drive (drive.py).
+look damaged or are stale, policies whose engine has no LocalReader (storage/engine.py), and anything that would wait
+for the drive (drive.py).
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import backend_path
-from objstore.core.policy import policy_directory
+from objstore.core.policy import Policies, policy_directory
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import HTML
@@ -41,10 +42,11 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
-from objstore.storage.files.layout import DeviceLayout, ObjectAddress
-from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
-from objstore.storage.resolve import resolve
+from objstore.storage.engines import local_readers_for
+from objstore.storage.replicas import DamagedObject, NameMismatch
+from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.times import TIMES
 from objstore.wire.identity import cluster_id
 from objstore.wire.object_read import CHANGED, WRITTEN, add_timestamps
@@ -66,18 +68,24 @@ class ServerDrives(NamedTuple):
 
 
 class LocalObjects:
-    def __init__(self, drives: Mapping[Address, ServerDrives], secrets: HashSecrets) -> None:
-        """Takes the drives of this node's object servers, keyed by each server's address in the rings."""
+    def __init__(
+        self, drives: Mapping[Address, ServerDrives], secrets: HashSecrets, policies: Policies | None = None
+    ) -> None:
+        """Creates the reader.
+
+        drives: The drives of this node's object servers, keyed by each server's address in the rings.
+        policies: The cluster's policies. The default is that of a cluster without [storage-policy:N] sections.
+        """
         self._drives = drives
         self._local: dict[tuple[Address, str, int], LocalDrive] = {}
         self._secrets = secrets
-        self._fs = CachedFs()
+        self._readers = local_readers_for(policies or Policies.single())
         self._recent = LocalResponseCache()
         self._path = self._partition = self._name = self._hash = ""
         self._declined: BackendRequest | None = None
 
     @classmethod
-    def beside(cls, swift_dir: Path, secrets: HashSecrets) -> LocalObjects | None:
+    def beside(cls, swift_dir: Path, secrets: HashSecrets, policies: Policies | None = None) -> LocalObjects | None:
         """Returns a reader for the object servers configured in a directory or in its node subdirectories.
 
         Returns None if there are none, or if the kernel cannot report what it has in memory.
@@ -93,7 +101,7 @@ class LocalObjects:
                 here = ServerDrives(Devices(settings.devices, settings.mount_check), settings.recon_cache_path)
             for ip in local_addresses(settings.bind_ip):
                 drives[ip, settings.bind_port or ROLE_PORTS[_SERVER]] = here
-        return cls(drives, secrets) if drives and CachedFs.is_possible() else None
+        return cls(drives, secrets, policies) if drives and CachedFs.is_possible() else None
 
     def has(self, node: ReplicaLocation) -> bool:
         return node.address in self._drives
@@ -124,10 +132,13 @@ class LocalObjects:
         return here[0], found
 
     def _respond(self, node: ReplicaLocation, method: str, policy_index: int, path: str) -> LocalResponse | None:
+        reader = self._readers.get(policy_index)
+        if reader is None:
+            return None
         try:
             address = self._address(node.name, policy_index, path)
             drive = self._drive(node, policy_index)
-            directory = DeviceLayout(drive.path).object(address)
+            directory = reader.directory(drive.path, address)
             # Check this first, so that a backfill in between cannot validate data that was read earlier.
             if drive.is_known_in_sync(address.partition):
                 found = self._recent.find(directory, method, drive.stamp(directory))
@@ -150,9 +161,10 @@ class LocalObjects:
         return self._read(directory, address, method), token if is_settled else None
 
     def _read(self, directory: str, address: ObjectAddress, method: str) -> LocalResponse | None:
+        reader = self._readers[address.policy_index]
         if method == TIMES:
-            return self._times(directory)
-        stored = open_object(self._fs, directory, address)
+            return _times(reader.live(directory))
+        stored = reader.open(directory, address)
         if isinstance(stored, Absent):
             return None
         with stored:
@@ -178,12 +190,12 @@ class LocalObjects:
             self._path = path
         return ObjectAddress(device, self._partition, policy_index, self._name, self._hash)
 
-    def _times(self, directory: str) -> LocalResponse | None:
-        live = resolve(self._fs.names(directory))
-        if live.timestamp is None or live.data is None:
-            return None
-        headers = {CHANGED: live.timestamp.internal, WRITTEN: live.data.timestamp.internal}
-        return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
+
+def _times(live: LiveSet) -> LocalResponse | None:
+    if live.timestamp is None or live.data is None:
+        return None
+    headers = {CHANGED: live.timestamp.internal, WRITTEN: live.data.timestamp.internal}
+    return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
 
 
 def _policy_of_plain(request: BackendRequest) -> int | None:

@@ -13,7 +13,6 @@ from objstore.core.errors import DomainError
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 from objstore.storage.engine import Engine
-from objstore.storage.files.partitions import PartitionDirectories
 from objstore.wire.replication.summaries import PartitionSummary
 
 TIME_BUDGET_S = 2.0
@@ -30,7 +29,6 @@ class MatchingPartition(NamedTuple):
 
 def summarise(
     engine: Engine,
-    places: PartitionDirectories,
     clock: Clock,
     device: str,
     policy_index: int,
@@ -43,7 +41,7 @@ def summarise(
     found = {}
     until_s = clock.monotonic() + TIME_BUDGET_S
     try:
-        stamps = places.stamps(device, policy_index, partitions, clock.now().seconds)
+        stamps = engine.change_tokens(device, policy_index, partitions, clock.now().seconds)
         for partition, stamp in zip(partitions, stamps, strict=True):
             found[partition] = PartitionSummary.of(
                 stamp, engine.hashes(device, policy_index, str(partition), relist=True)

@@ -1,4 +1,4 @@
-"""The source of an ssync session: the files of a local partition, read in the threads of their drive."""
+"""The source of an ssync session: the objects of a local partition, read in the threads of their drive."""
 
 from __future__ import annotations
 
@@ -11,11 +11,9 @@ from objstore.daemon.pace import Pacer
 from objstore.replication.objects.ssync_sender import BLOCK_BYTES, SsyncPartition
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.reader import DamagedObject
-from objstore.storage.files.replica import OpenReplica, open_replica
+from objstore.storage.replicas import DamagedObject, OpenReplica
 
 _log = logging.getLogger("objstore.replication")
 SMALL_BODY_BYTES = 1 << 16
@@ -53,7 +51,6 @@ class DriveSource:
     """
 
     engine: Engine
-    places: PartitionDirectories
     secrets: HashSecrets
     threads: DeviceThreads
     device: str
@@ -63,9 +60,9 @@ class DriveSource:
     """At most one buffer, allocated on first use. Fresh memory for each read would cost more than the read."""
 
     def open(self, hash_hex: str) -> OpenReplica | None:
-        path = self.places.path(self.device, self.subject.policy_index, self.subject.partition)
+        partition = self.engine.partition(self.device, self.subject.policy_index, self.subject.partition)
         try:
-            return self.threads.run(self.device, open_replica, self.places.fs, path, hash_hex, self.secrets)
+            return self.threads.run(self.device, partition.open_replica, hash_hex)
         except DamagedObject as error:
             self._quarantine(hash_hex, error.reason)
             return None

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass
 
 from objstore.ring.model import ReplicaLocation
-from objstore.storage.files.replica import ObjectReplica
+from objstore.storage.replicas import ObjectReplica
 
 BATCH_OBJECTS = 10_000
 """The number of a partition's objects that are processed together. It bounds the memory of a pass."""

@@ -21,8 +21,7 @@ from objstore.replication.rsync_module import PROGRAM, REFUSAL, cluster_options,
 from objstore.replication.rsync_process import CANCELLED, exit_code
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.disk.devices import is_safe_name
-from objstore.storage.files.hashes import is_suffix
-from objstore.storage.files.partitions import is_partition
+from objstore.storage.address import is_partition, is_suffix
 
 TEMPORARY_PATTERN = ".*." + "[0-9a-zA-Z]" * 6
 """The names of rsync's temporary files. Those that an interrupted transfer has left here must not be sent."""

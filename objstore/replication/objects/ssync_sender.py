@@ -19,7 +19,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import EMPTY, crc32c, parse_crc
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER
-from objstore.storage.files.replica import ObjectReplica, OpenReplica
+from objstore.storage.replicas import ObjectReplica, OpenReplica
 from objstore.wire.replication import ssync
 from objstore.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts, encode_head
 from objstore.wire.request import of_policy

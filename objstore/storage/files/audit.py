@@ -1,35 +1,26 @@
 """Opens the object in a hash directory without knowing its name, as the auditor has to.
 
 A reader derives the directory from the name. The auditor starts from the directory, and the stored name is one of the
-things that it verifies. object/passes/audit/daemon.py calls these functions in native threads of the drive.
+things that it verifies. These functions must run in a native thread of the drive.
 """
 
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 
 from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
-from objstore.storage.files.cleanup import CleaningRules
-from objstore.storage.files.layout import ObjectAddress
-from objstore.storage.files.metadata import BadMetadata, OverflowMissing
-from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, NameMismatch, open_object, read_metadata
+from objstore.storage.files.metadata import BadMetadata, OverflowMissing, add_checksum
+from objstore.storage.files.reader import MAX_LISTINGS, open_object, read_metadata
 from objstore.storage.integrity import metadata_problem
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.replicas import AuditFailure, DamagedObject, NameMismatch
 from objstore.storage.resolve import ObjectFile, is_rsync_temporary, resolve
 
-
-class AuditFailure(Exception):
-    """The stored object differs from what was written.
-
-    data: The .data file that was live when the corruption was found.
-    reason: The text for the log.
-    """
-
-    def __init__(self, data: ObjectFile, reason: str) -> None:
-        super().__init__(reason)
-        self.data = data
-        self.reason = reason
+_HEX = frozenset("0123456789abcdef")
 
 
 def data_size(directory: str) -> int | None:
@@ -112,3 +103,33 @@ def _age_s(path: str, rules: CleaningRules) -> float:
         return rules.now.seconds - os.lstat(path).st_mtime
     except FileNotFoundError:
         return 0.0
+
+
+def hash_directories(partition: str) -> tuple[list[str], list[OSError]]:
+    """Returns the names of a partition's hash directories, and any listing errors."""
+    found: list[str] = []
+    errors: list[OSError] = []
+    for suffix in _names(partition, 3, errors):
+        found += [name for name in _names(f"{partition}/{suffix}", 32, errors) if name.endswith(suffix)]
+    return found, errors
+
+
+def _names(path: str, length: int, errors: list[OSError]) -> list[str]:
+    """Returns the sorted names in a directory that consist of `length` hex digits."""
+    try:
+        return sorted(name for name in os.listdir(path) if len(name) == length and _HEX.issuperset(name))
+    except (FileNotFoundError, NotADirectoryError):
+        return []
+    except OSError as error:
+        errors.append(error)
+        return []
+
+
+def add_missing_checksum(fs: Fs, path: str) -> None:
+    """Adds the missing checksum to metadata that an old release has written."""
+    with suppress(FileNotFoundError, BadMetadata):
+        fd = fs.open_read(path)
+        try:
+            add_checksum(fs, fd)
+        finally:
+            os.close(fd)

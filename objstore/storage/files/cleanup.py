@@ -8,28 +8,13 @@ they are old enough. A file with an unrecognized name is never removed. See doc/
 from __future__ import annotations
 
 import os
-from typing import NamedTuple
 
-from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.resolve import LiveSet, ObjectFile, is_rsync_temporary, overflow_owner, resolve
+from objstore.storage.reclaim import CleaningRules, reclaimable
+from objstore.storage.resolve import LiveSet, is_rsync_temporary, overflow_owner, resolve
 
 LEFTOVER_AGE_S = 86_400.0
 """The age at which a temporary file left by rsync or by a crashed writer is removed."""
-
-
-class CleaningRules(NamedTuple):
-    """The inputs that determine which files have expired.
-
-    now: The wall-clock time.
-    reclaim_age_s: How long a tombstone is kept. It must be the same on every node, or deleted objects can reappear.
-    """
-
-    now: Timestamp
-    reclaim_age_s: float
-
-    def is_reclaimable(self, file: ObjectFile) -> bool:
-        return (self.now.ticks - file.timestamp.ticks) / TICKS_PER_SECOND > self.reclaim_age_s
 
 
 def clean(fs: Fs, directory: str, rules: CleaningRules) -> LiveSet:
@@ -40,7 +25,7 @@ def clean(fs: Fs, directory: str, rules: CleaningRules) -> LiveSet:
         fs.unlink(f"{directory}/{name}")
     # Keep a tombstone while a file that it supersedes is present: a power failure could undo one removal but not the
     # other.
-    expired = [] if live.obsolete else _expired(live, rules)
+    expired = [] if live.obsolete else reclaimable(live, rules)
     removed = {file.name for file in expired if fs.unlink(f"{directory}/{file.name}")}
     if removed:
         for overflow in [name for name in names if overflow_owner(name) in removed]:
@@ -49,12 +34,6 @@ def clean(fs: Fs, directory: str, rules: CleaningRules) -> LiveSet:
         if (is_rsync_temporary(name) or overflow_owner(name)) and _is_leftover(f"{directory}/{name}", rules):
             fs.unlink(f"{directory}/{name}")
     return resolve(set(live.names) - removed) if removed else live
-
-
-def _expired(live: LiveSet, rules: CleaningRules) -> list[ObjectFile]:
-    """Returns the tombstones and the POSTs without data that are older than the reclaim age."""
-    candidates = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
-    return [file for file in candidates if file is not None and rules.is_reclaimable(file)]
 
 
 def _is_leftover(path: str, rules: CleaningRules) -> bool:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import stat
 import uuid
-from collections.abc import Callable, Collection, Mapping
-from functools import cached_property
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import cached_property, partial
 
 from objstore.core.errors import Corrupt, NameCollision, Promised
 from objstore.core.hashing import HashSecrets
@@ -15,37 +15,31 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, FreeSpaceTracker, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import (
     CONTENT_TYPE_TIMESTAMP,
     TIMESTAMP,
     Absent,
-    IntentMarker,
     StoredObject,
     Writer,
+    WriteSettings,
     data_headers,
 )
-from objstore.storage.files.cleanup import CleaningRules
 from objstore.storage.files.hashes import PartitionHashes
-from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import Metadata
-from objstore.storage.files.reader import DamagedObject, NameMismatch, open_object
-from objstore.storage.files.scrub import ScrubResult, scrub_partition
-from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, AnonymousFile, DiskWriter, WriteSettings
-from objstore.storage.outbox.intent_markers import boot_id, create_marker
-from objstore.storage.outbox.pending import DeferredUpdate, save_update
-from objstore.storage.promises import (
-    BootTime,
-    Promise,
-    WriteAdmission,
-    live_in,
-    refuse_newer,
-    unresolved_promises,
-)
+from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.files.reader import live_in, open_object
+from objstore.storage.files.scrub import scrub_partition
+from objstore.storage.files.stored_partition import FilePartition
+from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, AnonymousFile, DiskWriter
+from objstore.storage.outbox.intent_markers import boot_id
+from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
 from objstore.storage.quarantine import move_to_quarantine
+from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules
+from objstore.storage.replicas import DamagedObject, NameMismatch, ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-
-RECLAIM_AGE_S = 604_800.0
 
 
 class DiskEngine:
@@ -66,10 +60,11 @@ class DiskEngine:
         reclaim_age_s: float = RECLAIM_AGE_S,
         settings: WriteSettings | None = None,
     ) -> None:
-        self._devices = devices
+        self.devices = devices
         self._secrets = secrets
         self._clock = clock
-        self._fs = fs or Fs()
+        self.fs = fs or Fs()
+        self._directories = PartitionDirectories(devices, self.fs)
         self._free_space = FreeSpaceTracker(reserve)
         self._reclaim_age_s = reclaim_age_s
         self._settings = settings or WriteSettings()
@@ -78,7 +73,7 @@ class DiskEngine:
         directory = self._layout(address.device).object(address)
         try:
             with disk_errors(address.device):
-                return open_object(self._fs, directory, address)
+                return open_object(self.fs, directory, address)
         except DamagedObject as error:
             self._quarantine_if(address, lambda: self._is_damaged(address))
             raise Corrupt(directory, error.reason) from None
@@ -98,12 +93,12 @@ class DiskEngine:
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
         layout = self._layout(address.device)
         self._free_space.take(layout.path, size_bytes or 0)
-        file = AnonymousFile(self._fs, layout, address)
+        file = AnonymousFile(self.fs, layout, address)
         with disk_errors(address.device):
             try:
                 file.open()
                 if size_bytes is not None and size_bytes >= PREALLOCATE_FROM_BYTES and self._settings.preallocate:
-                    self._fs.preallocate(file.fd, size_bytes)
+                    self.fs.preallocate(file.fd, size_bytes)
             except BaseException:
                 file.close()
                 raise
@@ -167,38 +162,38 @@ class DiskEngine:
         with disk_errors(address.device):
             for directory in (partition, layout.temporary(address.policy_index)):
                 # Create them durably: the write will find them, and it syncs only the directories that it creates.
-                self._fs.make_directories(directory)
-            with PartitionHashes(self._fs, partition).locked():
+                self.fs.make_directories(directory)
+            with PartitionHashes(self.fs, partition).locked():
                 live = live_in(layout.object(address))
                 refuse_newer(address.name, live, timestamp, data, touched)
                 now = self._boot_time()
                 path = layout.promise(address)
-                found = Promise.read(self._fs, path)
+                found = Promise.read(self.fs, path)
                 if found is not None and found.blocks_others(now):
                     # This also applies to an equal timestamp, which two proxies may both have chosen.
                     raise Promised(address.name, found.timestamp)
                 earlier = layout.earlier_promise(address)
-                if found is not None and found.is_later_than(Promise.read(self._fs, earlier)):
-                    found.write(self._fs, earlier)
-                Promise(timestamp, now.now_s, now.boot, live.names).write(self._fs, path)
+                if found is not None and found.is_later_than(Promise.read(self.fs, earlier)):
+                    found.write(self.fs, earlier)
+                Promise(timestamp, now.now_s, now.boot, live.names).write(self.fs, path)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         layout = self._layout(address.device)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
-            self._fs.make_directories(partition)
-            with PartitionHashes(self._fs, partition).locked():
+            self.fs.make_directories(partition)
+            with PartitionHashes(self.fs, partition).locked():
                 for path in (layout.promise(address), layout.earlier_promise(address)):
-                    found = Promise.read(self._fs, path)
+                    found = Promise.read(self.fs, path)
                     if found is not None and found.timestamp == timestamp:
-                        self._fs.unlink(path)
+                        self.fs.unlink(path)
 
     def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         layout = self._layout(address.device)
         with disk_errors(address.device):
             # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
-            last = Promise.read(self._fs, layout.promise(address))
-            return unresolved_promises(last, Promise.read(self._fs, layout.earlier_promise(address)), self._boot_time())
+            last = Promise.read(self.fs, layout.promise(address))
+            return unresolved_promises(last, Promise.read(self.fs, layout.earlier_promise(address)), self._boot_time())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         if seen is None:
@@ -216,7 +211,7 @@ class DiskEngine:
         if not os.path.lexists(directory):
             return None
         partition = layout.partition(address.policy_index, address.partition)
-        with disk_errors(address.device), PartitionHashes(self._fs, partition).changing(address.suffix):
+        with disk_errors(address.device), PartitionHashes(self.fs, partition).changing(address.suffix):
             return self._move_to_quarantine(layout, address.policy_index, directory) if still() else None
 
     def hashes(
@@ -233,7 +228,7 @@ class DiskEngine:
         if not _is_partition(partition) or not _is_directory(device, directory):
             return {}
         with disk_errors(device):
-            return PartitionHashes(self._fs, directory).current(
+            return PartitionHashes(self.fs, directory).current(
                 self._rules(),
                 lambda path: self._move_to_quarantine(layout, policy_index, path),
                 recalculate=recalculate,
@@ -243,23 +238,30 @@ class DiskEngine:
     def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
         with disk_errors(device):
             directory = self._layout(device).partition(policy_index, partition)
-            return scrub_partition(self._fs, directory, self._rules(), is_quick=is_quick)
+            return scrub_partition(self.fs, directory, self._rules(), is_quick=is_quick)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         directory = self._layout(device).partition(policy_index, partition)
         if suffixes and _is_partition(partition) and _is_directory(device, directory):
             with disk_errors(device):
-                PartitionHashes(self._fs, directory).invalidate(suffixes)
+                PartitionHashes(self.fs, directory).invalidate(suffixes)
 
-    def defer(
-        self, device: str, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
-    ) -> None:
-        with disk_errors(device):
-            save_update(self._fs, self._layout(device), policy_index, hash_hex, timestamp, update)
+    def partitions(self, device: str, policy_index: int) -> list[str]:
+        return self._directories.on_device(device, policy_index)
 
-    def mark(self, device: str, since_ns: int) -> IntentMarker:
-        with disk_errors(device):
-            return create_marker(self._fs, self._layout(device), since_ns, self._boot)
+    def partition(self, device: str, policy_index: int, partition: str) -> FilePartition:
+        return FilePartition(
+            self.fs,
+            self._secrets,
+            self._clock,
+            self._directories.path(device, policy_index, partition),
+            ObjectAddress(device, partition, policy_index, "", ""),
+            self.quarantine,
+            partial(self._directories.replicating, device, policy_index, partition),
+        )
+
+    def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
+        return self._directories.stamps(device, policy_index, partitions, now_s)
 
     def _write(
         self,
@@ -272,13 +274,13 @@ class DiskEngine:
         admission: WriteAdmission,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
-        file = AnonymousFile(self._fs, layout, address)
+        file = AnonymousFile(self.fs, layout, address)
         with disk_errors(address.device):
             try:
                 # A POST or DELETE usually targets an existing object.
                 file.open(expects_directory=not body)
                 if body:
-                    self._fs.write(file.fd, body)
+                    self.fs.write(file.fd, body)
                 file.publish(name, stored, next_part_power, self._rules(), admission, is_small=True)
             finally:
                 file.close()
@@ -289,7 +291,7 @@ class DiskEngine:
 
     def _is_damaged(self, address: ObjectAddress) -> bool:
         try:
-            found = open_object(self._fs, self._layout(address.device).object(address), address)
+            found = open_object(self.fs, self._layout(address.device).object(address), address)
         except (DamagedObject, NameMismatch):
             return True
         if not isinstance(found, Absent):
@@ -297,10 +299,10 @@ class DiskEngine:
         return False
 
     def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
-        return move_to_quarantine(self._fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
+        return move_to_quarantine(self.fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
 
     def _layout(self, device: str) -> DeviceLayout:
-        return DeviceLayout(self._devices.path(device))
+        return DeviceLayout(self.devices.path(device))
 
     def _rules(self) -> CleaningRules:
         return CleaningRules(self._clock.now(), self._reclaim_age_s)

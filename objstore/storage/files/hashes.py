@@ -28,8 +28,10 @@ from objstore.core.change_tokens import UNSTABLE
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.change_tokens import change_token_of
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.cleanup import CleaningRules, clean
-from objstore.storage.resolve import DATA, META, TOMBSTONE, LiveSet
+from objstore.storage.address import is_suffix
+from objstore.storage.files.cleanup import clean
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.resolve import hash_parts
 
 PICKLE, INVALID, LOCK = "hashes.pkl", "hashes.invalid", ".lock"
 LOCK_TIMEOUT_S = 10.0
@@ -38,14 +40,9 @@ MAX_ATTEMPTS = 3
 FEW_SUFFIXES = 16
 """Up to this many suffixes are hashed under the partition's lock."""
 
-_SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
 
 SuffixHashes = dict[str, str | None]
-
-
-def is_suffix(text: str) -> bool:
-    return _SUFFIX.match(text) is not None
 
 
 class PartitionHashes:
@@ -300,21 +297,6 @@ def hash_suffix(
     if is_empty:
         remove_empty(directory)
     return digest.hexdigest() if is_counted else None
-
-
-def hash_parts(live: LiveSet) -> list[str]:
-    """Returns what one hash directory contributes to its suffix hash: the live timestamps and file types, in order.
-
-    A POST without data is never served and does not count. It is left behind on a replica that accepted the POST before
-    it received an older DELETE.
-    """
-    if live.data is None:
-        return [live.tombstone.timestamp.internal + TOMBSTONE] if live.tombstone is not None else []
-    parts = [live.meta.timestamp.internal + META] if live.meta is not None else []
-    parts.append(live.data.timestamp.internal + DATA)
-    if live.content_type is not None:
-        parts.append(live.content_type.internal + "_ctype")
-    return parts
 
 
 def _listed(directory: str) -> list[str]:

@@ -10,14 +10,12 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from objstore.core.errors import LockTimeout
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.hashes import LOCK, partition_change_token
+from objstore.storage.address import is_partition
+from objstore.storage.files.hashes import partition_change_token
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.removal import REPLICATION_LOCK
-
-_DIGITS_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,22 +60,3 @@ class PartitionDirectories:
         self.fs.make_directories(path)
         with self.fs.lock(f"{path}/{REPLICATION_LOCK}", timeout_s):
             yield path
-
-    @contextmanager
-    def receiving(self, device: str, slots: int, timeout_s: float) -> Iterator[None]:
-        """Holds one of a drive's slots for incoming replication. Raises DeviceUnavailable or LockTimeout."""
-        root = self.devices.path(device)
-        for slot in range(1, slots):
-            try:
-                with self.fs.lock(f"{root}/{LOCK}-{slot}", 0.0):
-                    yield
-                    return
-            except LockTimeout:
-                continue
-        with self.fs.lock(f"{root}/{LOCK}", timeout_s):
-            yield
-
-
-def is_partition(text: str) -> bool:
-    """Returns whether a name is a partition number in canonical decimal form."""
-    return text.isascii() and text.isdigit() and len(text) <= _DIGITS_MAX and str(int(text)) == text

@@ -16,30 +16,15 @@ from objstore.runtime.checksum import crc32c_of_file
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.host.kernel import read_cached
 from objstore.storage import metadata_merge
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
 from objstore.storage.files import metadata
-from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.files.metadata import BadMetadata, Metadata, OverflowMissing
-from objstore.storage.resolve import LiveSet, ObjectFile, overflow_name, resolve
+from objstore.storage.replicas import DamagedObject, NameMismatch
+from objstore.storage.resolve import NOTHING, LiveSet, ObjectFile, overflow_name, resolve
 
 MAX_LISTINGS = 5
 """The maximum number of times that a reader lists the directory of an object that is changing concurrently."""
-
-
-class DamagedObject(Exception):
-    """The stored object differs from what was written. `reason` is the text for the log."""
-
-    def __init__(self, reason: str) -> None:
-        super().__init__(reason)
-        self.reason = reason
-
-
-class NameMismatch(Exception):
-    """The stored object has a different name, because of a hash collision or a misplaced file. `name` is that name."""
-
-    def __init__(self, name: str) -> None:
-        super().__init__(name)
-        self.name = name
 
 
 class FileBody:
@@ -189,3 +174,11 @@ def _metadata_of(fs: Fs, fd: int, directory: str, name: str) -> Metadata:
         return fs.content(f"{directory}/{overflow_name(name, checksum)}")
 
     return metadata.read(fs, fd, side_file)
+
+
+def live_in(directory: str) -> LiveSet:
+    """Returns the live set of a hash directory, which need not exist. Raises OSError."""
+    try:
+        return resolve(os.listdir(directory))
+    except (FileNotFoundError, NotADirectoryError):
+        return NOTHING

@@ -20,8 +20,9 @@ from collections.abc import Iterable
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.hashes import INVALID, LOCK, LOCK_TIMEOUT_S, PICKLE, PartitionHashes
-from objstore.storage.files.replica import ObjectReplica, removal_order
+from objstore.storage.files.replica import removal_order
 from objstore.storage.outbox.intent_markers import changed_ns
+from objstore.storage.replicas import ObjectReplica
 
 REPLICATION_LOCK = ".lock-replication"
 

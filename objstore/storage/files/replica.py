@@ -1,87 +1,23 @@
 """One replica of a partition as replication sees it: hash directories, the names in them, and the files.
 
-The Engine works with whole objects. Replicas are compared and repaired file by file, because a .data file and its .meta
-file have separate timestamps. The functions here take paths and may block, so they must run in a native thread of the
-drive. See doc/formats/objects.md and doc/formats/replication.md.
+The functions here take paths and may block, so they must run in a native thread of the drive. See
+doc/formats/objects.md and doc/formats/replication.md.
 """
 
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
-from typing import NamedTuple
 
 from objstore.core.hashing import HashSecrets
-from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import is_hash, is_suffix
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP
 from objstore.storage.files import metadata
-from objstore.storage.files.hashes import is_suffix
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing
-from objstore.storage.files.reader import MAX_LISTINGS, DamagedObject, FileBody, read_metadata
+from objstore.storage.files.reader import MAX_LISTINGS, FileBody, read_metadata
+from objstore.storage.replicas import DamagedObject, ObjectReplica, ObjectTimestamps, OpenReplica, times_of
 from objstore.storage.resolve import NOTHING, LiveSet, ObjectFile, overflow_owner, resolve
-
-_HASH = re.compile(r"[0-9a-f]{32}\Z")
-
-
-class ObjectTimestamps(NamedTuple):
-    """The timestamp of each part of an object.
-
-    data: The timestamp of the .data file or the tombstone.
-    meta, content_type: The timestamp of a later POST that changed them, or None if those of the PUT apply.
-    """
-
-    data: Timestamp
-    meta: Timestamp | None = None
-    content_type: Timestamp | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class ObjectReplica:
-    """One object in one replica of its partition. `names` is the sorted listing of its hash directory."""
-
-    hash_hex: str
-    times: ObjectTimestamps
-    names: tuple[str, ...]
-
-    @property
-    def is_understood(self) -> bool:
-        """Whether every name in the directory is recognized. A directory with an unexpected name is never removed."""
-        return not resolve(self.names).unexpected
-
-
-@dataclass(slots=True)
-class OpenReplica:
-    """The files of one object, open for sending. The caller must close it.
-
-    name: The path /account/container/object.
-    data, meta: The unmerged headers of each file, in lower case and with timestamps, or None if there is no such file.
-    body: The body of the .data file.
-    """
-
-    name: str
-    times: ObjectTimestamps
-    data: dict[str, str] | None = None
-    meta: dict[str, str] | None = None
-    body: FileBody | None = None
-    size: int = 0
-
-    def close(self) -> None:
-        if self.body is not None:
-            self.body.close()
-
-
-def is_hash(text: str) -> bool:
-    return _HASH.match(text) is not None
-
-
-def times_of(live: LiveSet) -> ObjectTimestamps | None:
-    """Returns the timestamps of a live set, or None if it is empty or has only a POST, which cannot be sent alone."""
-    if live.data is None:
-        return None if live.tombstone is None else ObjectTimestamps(live.tombstone.timestamp)
-    return ObjectTimestamps(live.data.timestamp, live.meta.timestamp if live.meta else None, live.content_type)
 
 
 def inventory(partition_path: str, suffix: str) -> list[ObjectReplica]:

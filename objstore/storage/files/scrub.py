@@ -12,23 +12,13 @@ checks only the suffix directories. It detects a missing object directory, but n
 from __future__ import annotations
 
 import os
-from typing import NamedTuple
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.cleanup import CleaningRules
-from objstore.storage.files.hashes import PICKLE, PartitionHashes, is_suffix
+from objstore.storage.address import is_suffix
+from objstore.storage.files.hashes import PICKLE, PartitionHashes
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import TOMBSTONE, resolve
-
-
-class ScrubResult(NamedTuple):
-    """The result of a scrub.
-
-    suffixes: The suffixes to rehash.
-    looks: The number of directories that were checked, as a measure of the cost.
-    """
-
-    suffixes: tuple[str, ...] = ()
-    looks: int = 0
 
 
 def scrub_partition(fs: Fs, partition_path: str, rules: CleaningRules, *, is_quick: bool = False) -> ScrubResult:

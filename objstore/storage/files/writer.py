@@ -21,7 +21,6 @@ import errno
 import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from mmap import PAGESIZE
 from types import TracebackType
 from typing import Self
@@ -31,13 +30,16 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import data_headers
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import WriteSettings, data_headers
 from objstore.storage.files import metadata
-from objstore.storage.files.cleanup import CleaningRules, clean
+from objstore.storage.files.cleanup import clean
 from objstore.storage.files.hashes import PartitionHashes
-from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import Metadata
-from objstore.storage.promises import BootTime, Promise, WriteAdmission, live_in
+from objstore.storage.files.reader import live_in
+from objstore.storage.promises import BootTime, Promise, WriteAdmission
+from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import data_name, overflow_name, overflow_owner
 from objstore.wire.consistency.promise import WriteOrder
 
@@ -47,20 +49,6 @@ MAX_LINK_ATTEMPTS = 3
 """The maximum number of attempts to create directories that a cleaner concurrently removes because they are empty."""
 
 _NO_UNNAMED_FILES = frozenset({errno.EOPNOTSUPP, errno.EISDIR, errno.EINVAL})
-
-
-@dataclass(frozen=True, slots=True)
-class WriteSettings:
-    """The tuning of uploads.
-
-    bytes_per_sync: An upload is flushed after this many bytes, so that a large one does not end in one long stall.
-    past_cache_from_bytes: Larger uploads use direct I/O, which halves the CPU cost and keeps hot data in the page
-    cache.
-    """
-
-    bytes_per_sync: int = 512 << 20
-    past_cache_from_bytes: int = 5 << 20
-    preallocate: bool = True
 
 
 class AnonymousFile:

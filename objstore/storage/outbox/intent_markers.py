@@ -14,7 +14,7 @@ fewer.
 
 object/updates/intent_markers.py maintains a server's marker. object/passes/update/unreported.py finds the markers of
 dead processes and sends the missing rows. In the meantime, no replica whose row may be unsafe is removed
-(storage/files/removal.py).
+(StoredPartition.remove_confirmed).
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.drive import DriveDirectories
 
 MARGIN_NS = 2_000_000_000
 """The margin allows for file times, which lag the clock by a few milliseconds, and for small clock adjustments."""
@@ -79,7 +79,7 @@ def boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def create_marker(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> IntentMarkerFile:
+def create_marker(fs: Fs, layout: DriveDirectories, since_ns: int, boot: str) -> IntentMarkerFile:
     """Creates a durable, locked marker that records an open change. Raises OSError."""
     directory = layout.unreported()
     fs.make_directories(directory)
@@ -100,7 +100,7 @@ def create_marker(fs: Fs, layout: DeviceLayout, since_ns: int, boot: str) -> Int
     return IntentMarkerFile(fs, fd, path)
 
 
-def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[AbandonedMarker]:
+def abandoned(fs: Fs, layout: DriveDirectories, boot: str) -> Iterator[AbandonedMarker]:
     """Yields the markers of dead processes. Each stays locked until the next one is requested. Raises OSError."""
     for path in _paths(layout):
         try:
@@ -114,12 +114,12 @@ def abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> Iterator[AbandonedMark
             os.close(fd)
 
 
-def has_abandoned(fs: Fs, layout: DeviceLayout, boot: str) -> bool:
+def has_abandoned(fs: Fs, layout: DriveDirectories, boot: str) -> bool:
     """Returns whether a drive has the marker of a dead process. Raises OSError."""
     return any(True for _ in abandoned(fs, layout, boot))
 
 
-def unsafe_since(fs: Fs, layout: DeviceLayout, boot: str) -> int | None:
+def unsafe_since(fs: Fs, layout: DriveDirectories, boot: str) -> int | None:
     """Returns the time in nanoseconds since which objects on a drive may lack their rows, or None. Raises OSError."""
     found = []
     for path in _paths(layout):
@@ -145,7 +145,7 @@ def changed_ns(path: str) -> int:
         return 0
 
 
-def _paths(layout: DeviceLayout) -> list[str]:
+def _paths(layout: DriveDirectories) -> list[str]:
     directory = layout.unreported()
     try:
         return sorted(f"{directory}/{name}" for name in os.listdir(directory) if len(name) == _NAME_CHARS)

@@ -20,7 +20,7 @@ from objstore.core.http.headers import title
 from objstore.core.names import wsgi_of
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.drive import DriveDirectories
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +46,13 @@ class DeferredUpdate:
     redirect_history: tuple[str, ...] = ()
 
 
-def path_of(layout: DeviceLayout, policy_index: int, hash_hex: str, timestamp: Timestamp) -> str:
+def path_of(layout: DriveDirectories, policy_index: int, hash_hex: str, timestamp: Timestamp) -> str:
     """Returns the path of an async pending."""
     return f"{layout.pending(policy_index)}/{suffix_of(hash_hex)}/{hash_hex}-{timestamp.internal}"
 
 
 def save_update(
-    fs: Fs, layout: DeviceLayout, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
+    fs: Fs, layout: DriveDirectories, policy_index: int, hash_hex: str, timestamp: Timestamp, update: DeferredUpdate
 ) -> str:
     """Durably stores an update as an async pending, and returns its path."""
     path = path_of(layout, policy_index, hash_hex, timestamp)
@@ -71,7 +71,7 @@ def save_update(
     return path
 
 
-def rewrite(fs: Fs, layout: DeviceLayout, policy_index: int, path: str, update: DeferredUpdate) -> None:
+def rewrite(fs: Fs, layout: DriveDirectories, policy_index: int, path: str, update: DeferredUpdate) -> None:
     """Replaces the async pending at `path`. A crash leaves either the old or the new file, complete."""
     with _written(fs, layout.temporary(policy_index), update) as temporary:
         fs.rename(temporary, path)

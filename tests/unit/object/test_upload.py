@@ -9,7 +9,8 @@ import pytest
 
 from objstore.object.upload import LARGE, BufferPool, UploadReceiver
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.memory import MemoryEngine
+from objstore.runtime.disk.devices import Devices
+from objstore.storage.memory.engine import MemoryEngine
 from tests.support.clock import SimClock
 from tests.support.objects import make_address, ts
 
@@ -86,9 +87,10 @@ class _Noting(MemoryEngine):
         super().store(*args, **more)
 
 
-def test_a_long_upload_ends_in_a_native_thread():
+def test_a_long_upload_ends_in_a_native_thread(tmp_path):
     clock = SimClock()
-    engine = _Noting(["sda"], clock)
+    (tmp_path / "sda").mkdir()
+    engine = _Noting(Devices(tmp_path, mount_check=False), clock)
     engine.threads = []
     for second in (1, 2):
         with UploadReceiver(

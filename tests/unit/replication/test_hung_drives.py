@@ -14,7 +14,6 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.replication import rsync_process
 from objstore.replication.databases import upload
 from objstore.replication.databases.rsync import DatabaseRsync
-from objstore.replication.objects import drive_source
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.runtime import green
 from objstore.runtime.concurrency import stalls
@@ -24,6 +23,7 @@ from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.files.stored_partition import FilePartition
 from objstore.wire.consistency.times import SPREAD, TO
 from objstore.wire.replication.replicate_database import FilePiece
 from tests.support.backends import container_server
@@ -124,7 +124,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
         copies = Copies(nodes)
         source, target, _ = copies.primaries(name)
         copies.put(source, name)
-        hang.at(drive_source, "open_replica", nodes.device_root(source) / f"sd{source}")
+        hang.at(FilePartition, "open_replica", nodes.device_root(source) / f"sd{source}")
         replica = copies.ring.primaries(copies.partition(name))[0]
         client = NodeClient("tester", Timeouts(60, 60))
         response = client.ask(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])

@@ -8,7 +8,7 @@ import pytest
 from objstore.core.errors import InsufficientStorage
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from tests.support.objects import directory_of, make_address, make_disk_engine, names_of, put, ts
+from tests.support.objects import directory_of, make_address, make_disk_engine, names_of, outbox_of, put, ts
 from tests.support.recording_fs import RecordingFs
 
 ADDRESS = make_address()
@@ -114,7 +114,7 @@ def test_a_deferred_row_is_synced_with_its_directories(tmp_path):
     from objstore.storage.outbox.pending import DeferredUpdate
 
     update = DeferredUpdate("PUT", "a", "c", "o", {"x-size": "1"})
-    fs = effects_of(tmp_path, lambda engine: engine.defer("sda", 0, "0" * 29 + "abc", ts(NEW), update))
+    fs = effects_of(tmp_path, lambda engine: outbox_of(engine).defer("sda", 0, "0" * 29 + "abc", ts(NEW), update))
     rename = fs.index("rename", "-1700000001.00000")
     assert any(event[0] == "sync" for event in fs.events[:rename])
     for ending in ("/abc", "/async_pending", "/sda"):

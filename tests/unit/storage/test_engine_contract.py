@@ -5,12 +5,11 @@ import pytest
 from objstore.core.errors import Conflict, DeviceUnavailable, LostPromise, Promised
 from objstore.runtime.checksum import crc32c
 from objstore.storage.engine import Absent
-from objstore.storage.memory import MemoryEngine
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.promises import HELD_S, KEPT_S
 from objstore.wire.consistency.promise import WriteOrder
 from tests.support.clock import SimClock
-from tests.support.objects import make_address, make_disk_engine, put, ts
+from tests.support.objects import make_address, make_disk_engine, make_memory_engine, outbox_of, put, ts
 
 NOW = 1_700_000_100.0
 
@@ -22,7 +21,7 @@ def clock():
 
 @pytest.fixture(params=["disk", "memory"])
 def engine(request, tmp_path, clock):
-    return make_disk_engine(tmp_path, clock) if request.param == "disk" else MemoryEngine(["sda"], clock)
+    return make_disk_engine(tmp_path, clock) if request.param == "disk" else make_memory_engine(tmp_path, clock)
 
 
 ADDRESS = make_address()
@@ -215,7 +214,7 @@ def test_an_unknown_device_is_refused(engine):
         lambda: engine.post(address, ts(1), {}, None),
         lambda: engine.hashes("sdz", 0, "5"),
         lambda: engine.invalidate("sdz", 0, "5", ["abc"]),
-        lambda: engine.defer("sdz", 0, "0" * 32, ts(1), DeferredUpdate("PUT", "a", "c", "o", {})),
+        lambda: outbox_of(engine).defer("sdz", 0, "0" * 32, ts(1), DeferredUpdate("PUT", "a", "c", "o", {})),
     ]
     for call in calls:
         with pytest.raises(DeviceUnavailable):
@@ -228,7 +227,7 @@ class TestHashes:
         assert engine.hashes("sda", 0, "not a number") == {}
 
     def test_equal_names_give_equal_hashes(self, engine, tmp_path):
-        other = MemoryEngine(["sda"], SimClock(NOW))
+        other = make_memory_engine(tmp_path / "other", SimClock(NOW))
         for each in (engine, other):
             put(each, ADDRESS)
             put(each, make_address("p"))

@@ -10,7 +10,8 @@ import pytest
 from objstore.core.errors import Corrupt
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
-from objstore.storage.files.cleanup import CleaningRules, clean
+from objstore.storage.files.cleanup import clean
+from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import overflow_owner, resolve
 from tests.support.clock import SimClock
 from tests.support.memory_files import MEMORY, has_attributes

@@ -4,7 +4,7 @@ import mmap
 import os
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.writer import WriteSettings
+from objstore.storage.engine import WriteSettings
 from tests.support.objects import make_address, make_disk_engine, ts
 
 ADDRESS = make_address()

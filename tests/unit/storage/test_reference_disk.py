@@ -9,8 +9,8 @@ import pytest
 
 from objstore.core import pickles
 from objstore.core.errors import Corrupt
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent
-from objstore.storage.files.layout import ObjectAddress
 from objstore.storage.outbox import pending
 from tests.support.clock import SimClock
 from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, put

@@ -22,11 +22,9 @@ from __future__ import annotations
 
 import hashlib
 import logging
-import os
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 
@@ -56,15 +54,13 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
 from objstore.storage.client_checksum import ClientChecksum, client_checksum, has_server_checksum
+from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Absent, StoredObject
-from objstore.storage.files import metadata
-from objstore.storage.files.audit import AuditFailure, data_size, examine, remove_rsync_temporaries
-from objstore.storage.files.cleanup import CleaningRules
-from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.layout import DeviceLayout, ObjectAddress
+from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.integrity import body_problem, client_checksum_problem
-from objstore.storage.resolve import data_name
+from objstore.storage.replicas import AuditFailure
 from objstore.storage.temporaries import old_temporaries, remove_old
 
 READ_AT_ONCE_BYTES = 4 << 20
@@ -74,7 +70,6 @@ KEEP_CACHE_BYTES = 1 << 20
 
 PASSED, QUARANTINED, ERRORS, BYTES, REMOVED = "passes", "quarantined", "errors", "bytes", "removed_temporaries"
 SWEPT = "swept_temporaries"
-_HEX = frozenset("0123456789abcdef")
 _log = logging.getLogger("objstore.object.auditor")
 
 
@@ -130,10 +125,9 @@ class ObjectAuditor:
         self._settings = settings
         self._devices = devices
         self._policies = policies
-        self._secrets = secrets
         self._clock = clock
         self._fs = fs or Fs()
-        self._engine = DiskEngine(devices, secrets, clock, fs=self._fs, reclaim_age_s=settings.reclaim_age)
+        self._engines = engines_for(policies, EngineContext(devices, secrets, clock, self._fs, settings.reclaim_age))
         self._watchers = guarded(watchers)
         self._have_watchers_begun = False
         self._shuffle = shuffle
@@ -164,7 +158,7 @@ class ObjectAuditor:
         for device in filter(scope.has_device, self._devices.names()):
             key = f"{device}/tmp"
             try:
-                layout = DeviceLayout(self._devices.path(device))
+                layout = DriveDirectories(self._devices.path(device))
                 indexes = [policy.index for policy in self._policies if scope.has_policy(policy.index)]
                 paths = [path for index in indexes for path in old_temporaries(layout.temporary(index), now, age_s)]
             except DeviceUnavailable:
@@ -180,8 +174,8 @@ class ObjectAuditor:
             if not scope.has_policy(policy.index):
                 continue
             try:
-                directory = DeviceLayout(self._devices.path(device)).data(policy.index)
-                present = [name for name in os.listdir(directory) if name.isascii() and name.isdigit()]
+                directory = DriveDirectories(self._devices.path(device)).data(policy.index)
+                present = self._engines[policy.index].partitions(device, policy.index)
             except (OSError, DeviceUnavailable):
                 continue
             loaded = load(self._fs, state_path(directory, mode.value))
@@ -222,9 +216,8 @@ class ObjectAuditor:
             for watcher in self._watchers:
                 watcher.start(AuditMode.ALL.value)
         counts: Counter[str] = Counter()
-        for suffix, hash_hex in self._listed(job, counts):
+        for hash_hex in self._listed(job, counts):
             address = ObjectAddress(job.device, job.partition, job.policy_index, "", hash_hex)
-            assert address.suffix == suffix
             try:
                 self._audit(address, job.mode, counts)
             except (OSError, InsufficientStorage, LockTimeout) as error:
@@ -253,28 +246,33 @@ class ObjectAuditor:
             for mode, counts in self._counts.items()
         }
 
-    def _listed(self, job: PartitionAuditJob, counts: Counter[str]) -> list[tuple[str, str]]:
-        """Returns the suffix and hash of every hash directory of a partition that can be listed."""
+    def _listed(self, job: PartitionAuditJob, counts: Counter[str]) -> list[str]:
+        """Returns the hash of every object of a partition that can be listed."""
         try:
-            path = DeviceLayout(self._devices.path(job.device)).partition(job.policy_index, job.partition)
+            partition = self._engines[job.policy_index].partition(job.device, job.policy_index, job.partition)
         except DeviceUnavailable as error:
             self._count_error(counts, job, error)
             return []
-        found, errors = self._threads.run(job.device, _hash_directories, path)
+        found, errors = self._threads.run(job.device, partition.scan)
         for problem in errors:
             self._count_error(counts, job, problem)
         return found
 
     def _audit(self, address: ObjectAddress, mode: AuditMode, counts: Counter[str]) -> None:
         self._wait(address.device, mode)
-        directory = DeviceLayout(self._devices.path(address.device)).object(address)
+        partition = self._engines[address.policy_index].partition(
+            address.device, address.policy_index, address.partition
+        )
+        run, hash_hex = self._threads.run, address.hash_hex
         if mode is AuditMode.EMPTY_ONES:
-            if self._threads.run(address.device, data_size, directory) != 0:
+            if run(address.device, partition.stored_size, hash_hex) != 0:
                 return
         elif self._settings.rsync_tempfile_timeout:
-            counts[REMOVED] += self._threads.run(address.device, self._clear, directory)
+            counts[REMOVED] += run(
+                address.device, partition.remove_leftovers, hash_hex, self._settings.rsync_tempfile_timeout
+            )
         try:
-            stored = self._threads.run(address.device, examine, self._fs, self._secrets, directory, address)
+            stored = run(address.device, partition.examine, hash_hex)
         except AuditFailure as error:
             self._quarantine(address, error.data.timestamp, error.reason, counts)
             return
@@ -290,8 +288,8 @@ class ObjectAuditor:
         counts[PASSED] += 1
         if mode is AuditMode.ALL:
             self._count_size(stored.size, counts)
-            self._threads.run(address.device, self._complete, f"{directory}/{data_name(stored.data_timestamp)}")
-            self._run_watchers(stored, directory, counts)
+            run(address.device, partition.upgrade, hash_hex, stored.data_timestamp)
+            self._run_watchers(stored, partition.location(hash_hex), counts)
 
     def _verify_body(self, stored: StoredObject, counts: Counter[str]) -> str | None:
         """Reads the body, and returns its defect or None. Raises OSError."""
@@ -318,7 +316,7 @@ class ObjectAuditor:
         return None
 
     def _quarantine(self, address: ObjectAddress, seen: Timestamp, reason: str, counts: Counter[str]) -> None:
-        where = self._threads.run(address.device, self._engine.quarantine, address, seen)
+        where = self._threads.run(address.device, self._engines[address.policy_index].quarantine, address, seen)
         if where is None:
             return  # The object was replaced or removed meanwhile.
         counts[QUARANTINED] += 1
@@ -336,8 +334,9 @@ class ObjectAuditor:
                 self._quarantine(stored.address, stored.data_timestamp, "requested by a watcher", counts)
                 return
             if action == DELETE:
+                engine = self._engines[stored.address.policy_index]
                 self._threads.run(
-                    stored.address.device, self._engine.delete, stored.address, self._tombstone(stored.data_timestamp)
+                    stored.address.device, engine.delete, stored.address, self._tombstone(stored.data_timestamp)
                 )
                 counts["deleted"] += 1
                 return
@@ -354,22 +353,6 @@ class ObjectAuditor:
         return max(just_after, Timestamp.from_seconds(max(0.0, oldest_kept_s)))
 
     # Helpers
-
-    def _clear(self, directory: str) -> int:
-        rules = CleaningRules(self._clock.now(), 0.0)
-        try:
-            return remove_rsync_temporaries(self._fs, directory, rules, self._settings.rsync_tempfile_timeout)
-        except (FileNotFoundError, NotADirectoryError):
-            return 0
-
-    def _complete(self, path: str) -> None:
-        """Adds the missing checksum to metadata that an old release has written."""
-        with suppress(FileNotFoundError, metadata.BadMetadata):
-            fd = self._fs.open_read(path)
-            try:
-                metadata.add_checksum(self._fs, fd)
-            finally:
-                os.close(fd)
 
     def _count_size(self, size_bytes: int, counts: Counter[str]) -> None:
         limits = self._settings.object_size_stats
@@ -454,27 +437,6 @@ class _Reader:
         if body.fd is not None and self._stored.size > KEEP_CACHE_BYTES and self.size > start:
             self._fs.drop_cache(body.fd, start, self.size - start)
         return self.size - start
-
-
-def _hash_directories(partition: str) -> tuple[list[tuple[str, str]], list[OSError]]:
-    """Returns the suffix and hash of each hash directory of a partition, and any listing errors. Runs in a native
-    thread."""
-    found: list[tuple[str, str]] = []
-    errors: list[OSError] = []
-    for suffix in _names(partition, 3, errors):
-        found += [(suffix, name) for name in _names(f"{partition}/{suffix}", 32, errors) if name.endswith(suffix)]
-    return found, errors
-
-
-def _names(path: str, length: int, errors: list[OSError]) -> list[str]:
-    """Returns the sorted names in a directory that consist of `length` hex digits."""
-    try:
-        return sorted(name for name in os.listdir(path) if len(name) == length and _HEX.issuperset(name))
-    except (FileNotFoundError, NotADirectoryError):
-        return []
-    except OSError as error:
-        errors.append(error)
-        return []
 
 
 @reads(ObjectAuditorSettings)

@@ -11,8 +11,7 @@ A handoff pushes everything to all primaries and then removes its own replica:
 2. It offers a batch of objects to every primary, sends those that a primary requests, and offers them again.
 3. A primary has confirmed an object only if it requests nothing of it in a confirming session. The object is then
    readable and synced there (object/handlers/ssync.py).
-4. An object that every primary has confirmed is removed, if its directory still holds exactly the files that were
-   offered.
+4. An object that every primary has confirmed is removed, if it has not changed since it was offered.
 
 The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move.
 
@@ -51,12 +50,12 @@ from objstore.replication.scrub import Scrubber
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.engine import Engine
-from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.removal import remove_confirmed, remove_partition
-from objstore.storage.files.replica import ObjectReplica, inventory, suffixes
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.drive import DriveDirectories
+from objstore.storage.engine import Engines, StoredPartition
 from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
+from objstore.storage.replicas import ObjectReplica
 from objstore.wire.replication.summaries import PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
@@ -71,7 +70,7 @@ CONFIRMED_AT_ONCE = 500
 class PartitionJob(PassJob):
     """The replication of one partition.
 
-    partition: The name of its directory.
+    partition: Its number in decimal.
     overlooked: The suffixes with out-of-band changes, whose cached hashes are invalid.
     """
 
@@ -141,8 +140,8 @@ class ObjectReplicator:
     catching_up: The backfill for each policy index.
     """
 
-    engine: Engine
-    places: PartitionDirectories
+    engines: Engines
+    devices: Devices
     policies: Policies
     rings: ObjectRings
     here: LocalServer
@@ -155,6 +154,7 @@ class ObjectReplicator:
     memory: Path | None = None
     catching_up: Mapping[int, Backfill] = field(default_factory=dict)
     name: str = "object-replicator"
+    fs: Fs = field(default_factory=Fs)
 
     def __post_init__(self) -> None:
         self._scope = PassScope()
@@ -172,8 +172,8 @@ class ObjectReplicator:
         rings = self.rings.seen
         if not any(self.here.has_any_of(ring) for ring in rings.values()):
             return  # finished() logs this.
-        devices = [device for device in self.places.devices.names() if scope.has_device(device)]
-        left_out = [device for device in self.places.devices.all_names() if device not in devices]
+        devices = [device for device in self.devices.names() if scope.has_device(device)]
+        left_out = [device for device in self.devices.all_names() if device not in devices]
         yield from self._out_of_service(scope, rings.values(), among=left_out)
         later: list[ReplicateJob] = []
         for policy in self.policies:
@@ -222,10 +222,11 @@ class ObjectReplicator:
             yield self._changed.popleft()
 
     def _of_device(self, device: str, policy_index: int, ring: Ring, scope: PassScope) -> Iterator[ReplicateJob]:
-        found = [int(name) for name in self.places.on_device(device, policy_index)]
+        engine = self.engines[policy_index]
+        found = [int(name) for name in engine.partitions(device, policy_index)]
         partitions = sorted(filter(scope.has_partition, found))
         agreements = self._cache_of(device, policy_index, ring)
-        stamps = self.places.stamps(device, policy_index, partitions, self.clock.now().seconds)
+        stamps = engine.change_tokens(device, policy_index, partitions, self.clock.now().seconds)
         overlooked = self._scrub(device, policy_index, partitions)
         equal: list[int] = []
         others: list[int] = []
@@ -279,12 +280,15 @@ class ObjectReplicator:
     def _scrub(self, device: str, policy_index: int, partitions: list[int]) -> dict[int, tuple[str, ...]]:
         def look(partition: int, is_quick: bool) -> tuple[tuple[str, ...], int]:
             try:
-                found = self.engine.overlooked(device, policy_index, str(partition), is_quick=is_quick)
+                found = self.engines[policy_index].overlooked(device, policy_index, str(partition), is_quick=is_quick)
             except (DomainError, OSError):
                 return (), 1  # The partition then has no change token either, so its job reports the error.
             return found.suffixes, found.looks
 
-        return dict(self._patrol.walk(self.places.root(device, policy_index), partitions, look)) if partitions else {}
+        if not partitions:
+            return {}
+        place = DriveDirectories(self.devices.path(device)).data(policy_index)
+        return dict(self._patrol.walk(place, partitions, look))
 
     def _is_handoff(self, job: ReplicateJob, ring: Ring) -> bool:
         if not isinstance(job, PartitionJob):
@@ -355,9 +359,8 @@ class ObjectReplicator:
         if ring is None:
             return {}
         peers = {each: nodes for each in job.partitions if (nodes := self._peers(job.device, ring, each)) is not None}
-        own = self.threads.run(
-            job.device, summarise, self.engine, self.places, self.clock, job.device, job.policy_index, [*peers]
-        )
+        engine = self.engines[job.policy_index]
+        own = self.threads.run(job.device, summarise, engine, self.clock, job.device, job.policy_index, [*peers])
         return matching_partitions(own, peers, ask)
 
     def _replicate(self, job: PartitionJob) -> Counts:
@@ -387,9 +390,8 @@ class ObjectReplicator:
         number, agreements = int(job.partition), self._agreements.get((job.device, job.policy_index))
         before = self._change_token(job)
         if job.overlooked:
-            self.threads.run(
-                job.device, self.engine.invalidate, job.device, job.policy_index, job.partition, job.overlooked
-            )
+            engine = self.engines[job.policy_index]
+            self.threads.run(job.device, engine.invalidate, job.device, job.policy_index, job.partition, job.overlooked)
         local = self._hashes(job, relist=True)
         equal: list[tuple[ReplicaLocation, bytes]] = []
         handoffs = (node for node in ring.handoffs(number) if not self.here.is_device(node, job.device))
@@ -426,21 +428,24 @@ class ObjectReplicator:
     def _revert(self, job: PartitionJob, primaries: tuple[ReplicaLocation, ...], counts: Counter[str]) -> None:
         """Pushes a handoff's data to the primaries, and removes the objects that they have confirmed."""
         counts["handoffs"] += 1
-        lock = self.places.replicating(job.device, job.policy_index, job.partition, _LOCK_TIMEOUT_S)
-        with self.threads.holding(job.device, lock) as path:
+        engine, run = self.engines[job.policy_index], self.threads.run
+        partition = engine.partition(job.device, job.policy_index, job.partition)
+        with self.threads.holding(job.device, partition.replicating(_LOCK_TIMEOUT_S)):
             # Hashing removes superseded and reclaimable files, so that they are not offered.
-            old = self.threads.run(job.device, self.engine.overlooked, job.device, job.policy_index, job.partition)
+            old = run(job.device, engine.overlooked, job.device, job.policy_index, job.partition)
             self._hashes(job, old.suffixes, relist=True)
-            names = self.threads.run(job.device, suffixes, path)
-            for batch in batches(((suffix, self._inventory(job, path, suffix)) for suffix in names), CONFIRMED_AT_ONCE):
-                self._revert_batch(job, path, primaries, batch, counts)
+            found = (
+                (suffix, run(job.device, partition.inventory, suffix)) for suffix in run(job.device, partition.suffixes)
+            )
+            for batch in batches(found, CONFIRMED_AT_ONCE):
+                self._revert_batch(job, partition, primaries, batch, counts)
             if not counts[FAILURES]:
-                counts["partitions_removed"] += self.threads.run(job.device, remove_partition, self.places.fs, path)
+                counts["partitions_removed"] += run(job.device, partition.remove_if_empty)
 
     def _revert_batch(
         self,
         job: PartitionJob,
-        path: str,
+        partition: StoredPartition,
         primaries: tuple[ReplicaLocation, ...],
         batch: list[ObjectReplica],
         counts: Counter[str],
@@ -457,14 +462,13 @@ class ObjectReplicator:
             confirmed.append(delivery.confirmed)
         needed = confirmations_needed(len(primaries), self.rules.handoff_delete)
         for suffix, replicas in removable(batch, confirmed, needed).items():
-            counts["remove"] += self.threads.run(job.device, self._remove, job.device, path, suffix, replicas)
+            counts["remove"] += self.threads.run(job.device, self._remove, job.device, partition, suffix, replicas)
 
-    def _remove(self, device: str, path: str, suffix: str, replicas: list[ObjectReplica]) -> int:
+    def _remove(self, device: str, partition: StoredPartition, suffix: str, replicas: list[ObjectReplica]) -> int:
         """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
         the next pass."""
-        fs = self.places.fs
-        since_ns = unsafe_since(fs, DeviceLayout(self.places.devices.path(device)), boot_id())
-        return remove_confirmed(fs, path, suffix, replicas, since_ns)
+        since_ns = unsafe_since(self.fs, DriveDirectories(self.devices.path(device)), boot_id())
+        return partition.remove_confirmed(suffix, replicas, since_ns)
 
     def _remote_hashes(self, node: ReplicaLocation, job: PartitionJob) -> RemoteHashes | NodeFailure:
         absent = self.absences.of(node)
@@ -475,20 +479,18 @@ class ObjectReplicator:
         return found
 
     def _hashes(self, job: PartitionJob, recalculate: tuple[str, ...] = (), *, relist: bool = False) -> dict[str, str]:
+        engine = self.engines[job.policy_index]
         return self.threads.run(
             job.device,
-            lambda: self.engine.hashes(job.device, job.policy_index, job.partition, recalculate, relist=relist),
+            lambda: engine.hashes(job.device, job.policy_index, job.partition, recalculate, relist=relist),
         )
 
     def _change_token(self, job: PartitionJob) -> bytes:
-        now_s = self.clock.now().seconds
+        engine, now_s = self.engines[job.policy_index], self.clock.now().seconds
         (stamp,) = self.threads.run(
-            job.device, self.places.stamps, job.device, job.policy_index, (int(job.partition),), now_s
+            job.device, engine.change_tokens, job.device, job.policy_index, (int(job.partition),), now_s
         )
         return stamp
-
-    def _inventory(self, job: PartitionJob, path: str, suffix: str) -> list[ObjectReplica]:
-        return self.threads.run(job.device, inventory, path, suffix)
 
     def _note(self, counts: Counter[str], job: PartitionJob, delivery: TransferResult) -> None:
         counts.update(delivery.counts)

@@ -23,8 +23,7 @@ from objstore.replication.rsync_module import is_installed
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.engines import EngineContext, engines_for
 from objstore.wire.identity import cluster_id
 
 _log = logging.getLogger("objstore.object-replicator")
@@ -34,16 +33,15 @@ _log = logging.getLogger("objstore.object-replicator")
 def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectReplicator:
     settings, cluster, devices = surroundings.settings, surroundings.cluster, surroundings.devices
     fs = GreenFs()
-    engine = DiskEngine(devices, cluster.secrets, surroundings.clock, fs=fs, reclaim_age_s=settings.reclaim_age)
-    places = PartitionDirectories(devices, fs)
+    context = EngineContext(devices, cluster.secrets, surroundings.clock, fs, settings.reclaim_age)
+    engines = engines_for(cluster.policies, context)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
     caller = BackendCaller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)
     calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(settings.conn_timeout, settings.http_timeout)))
     here = LocalServer(local_addresses(surroundings.address[0]), surroundings.address[1])
     rings = ObjectRings(cluster.swift_dir, cluster.policies)
     deliverer = ObjectTransfers(
-        engine,
-        places,
+        engines,
         cluster.secrets,
         calls,
         SsyncSender(caller, settings.node_timeout, settings.http_timeout),
@@ -64,8 +62,8 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         )
 
     return ObjectReplicator(
-        engine,
-        places,
+        engines,
+        devices,
         cluster.policies,
         rings,
         here,
@@ -74,6 +72,7 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
         threads,
         surroundings.clock,
         ReplicationRules(settings.handoffs_first, settings.handoff_delete),
+        fs=fs,
         memory=settings.recon_directory,
         catching_up={policy.index: catching_up(policy.index) for policy in cluster.policies},
     )

@@ -27,9 +27,8 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
-from objstore.storage.engine import Engine
-from objstore.storage.files.partitions import PartitionDirectories
-from objstore.storage.files.replica import ObjectReplica, body_bytes, inventory
+from objstore.storage.engine import Engines, StoredPartition
+from objstore.storage.replicas import ObjectReplica
 
 _log = logging.getLogger("objstore.object-replicator")
 USE_SSYNC = NodeFailure("rsync is unavailable")
@@ -61,13 +60,12 @@ class SmallTransferLimits:
 class ObjectTransfers:
     """The transports of the object replicator.
 
-    rsync: None to use only ssync.
+    rsync: None to use only ssync. It is never used for an engine that does not support it.
     bandwidth_kb_s: The limit for the bodies of one ssync session, like rsync's limit for one transfer. 0 means none.
     sleep: A green sleep function.
     """
 
-    engine: Engine
-    places: PartitionDirectories
+    engines: Engines
     secrets: HashSecrets
     calls: ReplicateCalls
     in_band: SsyncSender
@@ -86,10 +84,10 @@ class ObjectTransfers:
         """Pushes everything in these suffixes that the peer lacks. Raises DeviceUnavailable or OSError for the local
         drive."""
         counts: Counter[str] = Counter()
-        path = self.places.path(device, subject.policy_index, subject.partition)
-        found = ((suffix, self.threads.run(device, inventory, path, suffix)) for suffix in suffixes)
+        partition = self._partition(device, subject)
+        found = ((suffix, self.threads.run(device, partition.inventory, suffix)) for suffix in suffixes)
         first = list(itertools.islice(batches(found, self.small.objects + 1), 1))
-        if self._uses_rsync(node) and not (first and self._is_small(device, path, first[0])):
+        if self._uses_rsync(node, partition) and not (first and self._is_small(device, partition, first[0])):
             pushed = self._push(node, device, subject, suffixes, counts)
             if pushed is not USE_SSYNC:
                 return TransferResult(counts, failure=pushed)
@@ -105,13 +103,13 @@ class ObjectTransfers:
         """Pushes the objects that the peer lacks, and has it confirm the whole batch. Raises the same errors as
         bring()."""
         counts: Counter[str] = Counter()
-        uses_rsync = self._uses_rsync(node)
+        partition = self._partition(device, subject)
+        uses_rsync = self._uses_rsync(node, partition)
         first = self._run_ssync(node, device, subject, batch, counts, is_confirming=True, sends=not uses_rsync)
         lacking = [replica for replica in batch if replica.hash_hex not in first.in_sync]
         if first.failure is not None or not lacking:
             return _delivered(counts, first.in_sync, first.failure)
-        path = self.places.path(device, subject.policy_index, subject.partition)
-        if uses_rsync and not self._is_small(device, path, lacking):
+        if uses_rsync and not self._is_small(device, partition, lacking):
             wanting = sorted({replica.hash_hex[-3:] for replica in lacking})
             pushed = self._push(node, device, subject, wanting, counts)
             if pushed not in (None, USE_SSYNC):
@@ -128,21 +126,25 @@ class ObjectTransfers:
         """Forgets which peers lack rsync, so that the next pass tries it again."""
         self._without_rsync.clear()
 
-    def _is_small(self, device: str, path: str, replicas: Sequence[ObjectReplica]) -> bool:
+    def _is_small(self, device: str, partition: StoredPartition, replicas: Sequence[ObjectReplica]) -> bool:
         if len(replicas) > self.small.objects:
             return False
-        return self.threads.run(device, body_bytes, path, replicas) <= self.small.bytes
+        return self.threads.run(device, partition.body_bytes, replicas) <= self.small.bytes
 
-    def _uses_rsync(self, node: ReplicaLocation) -> bool:
-        return self.rsync is not None and node.replication_address not in self._without_rsync
+    def _uses_rsync(self, node: ReplicaLocation, partition: StoredPartition) -> bool:
+        is_possible = self.rsync is not None and partition.rsync_directory is not None
+        return is_possible and node.replication_address not in self._without_rsync
+
+    def _partition(self, device: str, subject: SsyncPartition) -> StoredPartition:
+        return self.engines[subject.policy_index].partition(device, subject.policy_index, subject.partition)
 
     def _push(
         self, node: ReplicaLocation, device: str, subject: SsyncPartition, suffixes: Sequence[str], counts: Counter[str]
     ) -> NodeFailure | None:
         """Pushes by rsync. Returns None on success, USE_SSYNC if the peer's rsync is absent or busy, and the failure
         otherwise."""
-        assert self.rsync is not None, "only called where rsync is used"
-        path = self.places.path(device, subject.policy_index, subject.partition)
+        path = self._partition(device, subject).rsync_directory
+        assert self.rsync is not None and path is not None, "only called where rsync is used"
         is_far = self.region_of_here is not None and node.region != self.region_of_here
         try:
             command = self.rsync.command(node, subject.policy_index, subject.partition, suffixes, is_far=is_far)
@@ -180,7 +182,7 @@ class ObjectTransfers:
         sends: bool = True,
     ) -> SsyncResult:
         throttle = BandwidthLimit(self.bandwidth_kb_s, self.clock, self.sleep) if self.bandwidth_kb_s else None
-        source = DriveSource(self.engine, self.places, self.secrets, self.threads, device, subject, throttle)
+        source = DriveSource(self.engines[subject.policy_index], self.secrets, self.threads, device, subject, throttle)
         outcome = self.in_band.synchronise(node, subject, batch, source, is_confirming=is_confirming, sends=sends)
         counts["ssync"] += 1
         counts["objects"] += outcome.sent

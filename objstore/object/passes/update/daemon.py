@@ -40,7 +40,9 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.drive import DriveDirectories
+from objstore.storage.engine import Engines
+from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.outbox import pending
 from objstore.storage.outbox.intent_markers import boot_id
 from objstore.storage.outbox.pending_scan import AsyncPending, BadPendingFile, PendingWindow, windows
@@ -125,6 +127,7 @@ class ObjectUpdater:
     queue: ExpiryQueue | None = None
     name: str = "object-updater"
     _threads: DeviceThreads = field(init=False)
+    _engines: Engines = field(init=False)
     _paces: dict[int, Pacer] = field(default_factory=dict, init=False)
     # The hub appends and counts, and the discovery thread pops.
     _deferred: deque[SendRowsJob] = field(default_factory=deque, init=False)
@@ -134,6 +137,7 @@ class ObjectUpdater:
 
     def __post_init__(self) -> None:
         self._threads = DeviceThreads(2, self.devices.root)
+        self._engines = engines_for(self.policies, EngineContext(self.devices, self.secrets, self.clock, self.fs))
 
     # Job discovery
 
@@ -158,7 +162,7 @@ class ObjectUpdater:
 
     def _jobs_of(self, device: str, scope: PassScope) -> Iterator[UpdateJob]:
         try:
-            layout = DeviceLayout(self.devices.path(device))
+            layout = DriveDirectories(self.devices.path(device))
             if scope.partitions is None and self._unreported_rows(device).is_due():
                 yield UnreportedRowsJob(f"{device}/untold", device)
             for policy in self.policies:
@@ -209,8 +213,8 @@ class ObjectUpdater:
 
     def _unreported_rows(self, device: str) -> UnreportedRows:
         """Returns the recovery for a drive. Raises DeviceUnavailable."""
-        layout, queue = DeviceLayout(self.devices.path(device)), self.queue or ExpiryQueue(self.secrets)
-        return UnreportedRows(self.fs, layout, self.policies, self.secrets, queue, boot_id())
+        layout, queue = DriveDirectories(self.devices.path(device)), self.queue or ExpiryQueue(self.secrets)
+        return UnreportedRows(self.fs, layout, device, self._engines, self.secrets, queue, boot_id())
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         now = self.clock.now().seconds
@@ -340,7 +344,7 @@ class ObjectUpdater:
     def _apply_decisions(
         self, job: SendRowsJob, rows: Sequence[AsyncPending], decisions: Sequence[UpdateDecision]
     ) -> None:
-        layout = DeviceLayout(self.devices.path(job.device))
+        layout = DriveDirectories(self.devices.path(job.device))
         for row, decision in zip(rows, decisions, strict=True):
             if decision.update is None:
                 self.fs.unlink(row.path)
@@ -352,7 +356,7 @@ class ObjectUpdater:
         for path in job.superseded:
             self.fs.unlink(path)
         for corrupt in job.corrupt:
-            layout = DeviceLayout(self.devices.path(job.device))
+            layout = DriveDirectories(self.devices.path(job.device))
             move_to_quarantine(self.fs, corrupt.path, layout.quarantine(job.policy_index), lambda: uuid.uuid4().hex)
         for directory in job.empty:
             self._remove_if_old(directory)

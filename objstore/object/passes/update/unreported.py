@@ -2,9 +2,7 @@
 it.
 
 An intent marker whose process has ended (storage/outbox/intent_markers.py) gives the start of the affected
-period. An object committed since then is in a suffix that was invalidated before the commit (storage/files/hashes.py),
-and its directory has changed since then. Only a few partitions are therefore inspected, and only the affected files are
-opened.
+period, and each policy's engine finds the objects that have been written since then.
 
 The current state of each such object is stored as an async pending, as the server would have done. A row that the
 container already has changes nothing there. The marker is removed after all rows are stored.
@@ -17,15 +15,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from objstore.core.hashing import HashSecrets
-from objstore.core.policy import Policies
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import CONTENT_TYPE
-from objstore.storage.files.hashes import INVALID, PICKLE
-from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.files.reader import DamagedObject
-from objstore.storage.files.replica import OpenReplica, is_hash, open_replica, suffixes
+from objstore.storage.drive import DriveDirectories
+from objstore.storage.engine import CONTENT_TYPE, Engines, StoredPartition
 from objstore.storage.outbox import intent_markers, pending
 from objstore.storage.outbox.pending import DeferredUpdate
+from objstore.storage.replicas import DamagedObject, OpenReplica
 from objstore.wire.container_update import ContainerUpdate, listed
 from objstore.wire.expiry_queue import ExpiryQueue
 
@@ -35,8 +30,9 @@ class UnreportedRows:
     """The recovery for one drive. All methods may block on the drive, so they must run in a native thread."""
 
     fs: Fs
-    layout: DeviceLayout
-    policies: Policies
+    layout: DriveDirectories
+    device: str
+    engines: Engines
     secrets: HashSecrets
     queue: ExpiryQueue
     boot: str
@@ -46,40 +42,28 @@ class UnreportedRows:
         return intent_markers.has_abandoned(self.fs, self.layout, self.boot)
 
     def run(self) -> int:
-        """Stores a row for every object that may lack one, and returns their number. Raises OSError, in which case the
-        markers stay."""
+        """Stores a row for every object that may lack one, and returns their number.
+
+        Raises OSError or DeviceUnavailable, in which case the markers stay.
+        """
         count = 0
         for mark in intent_markers.abandoned(self.fs, self.layout, self.boot):
             if mark.since_ns is not None:
-                count += sum(
-                    self._keep(policy, hash_hex, path) for policy, hash_hex, path in self._since(mark.since_ns)
-                )
+                count += sum(self._keep(*found) for found in self._since(mark.since_ns))
             self.fs.unlink(mark.path)
         return count
 
-    def _since(self, since_ns: int) -> Iterator[tuple[int, str, str]]:
-        """Yields the policy index, hash and partition path of each object that has changed since the given time."""
-        for policy in self.policies:
-            data = self.layout.data(policy.index)
-            for partition in filter(str.isdigit, _listed(data)):
-                path = f"{data}/{partition}"
-                for suffix in self._changed_suffixes(path, since_ns):
-                    for hash_hex in filter(is_hash, _listed(f"{path}/{suffix}")):
-                        if intent_markers.changed_ns(f"{path}/{suffix}/{hash_hex}") >= since_ns:
-                            yield policy.index, hash_hex, path
+    def _since(self, since_ns: int) -> Iterator[tuple[int, StoredPartition, str]]:
+        """Yields the policy index, partition and hash of each object that has changed since the given time."""
+        for policy_index, engine in self.engines.items():
+            for name in sorted(engine.partitions(self.device, policy_index)):
+                partition = engine.partition(self.device, policy_index, name)
+                for hash_hex in partition.changed_since(since_ns):
+                    yield policy_index, partition, hash_hex
 
-    def _changed_suffixes(self, path: str, since_ns: int) -> list[str]:
-        """Returns the invalidated suffixes, or all suffixes if that list has since been consumed or was never
-        reliable."""
-        digests_ns = intent_markers.changed_ns(f"{path}/{PICKLE}")
-        if not digests_ns or digests_ns >= since_ns:
-            return suffixes(path)
-        listed = (self.fs.content(f"{path}/{INVALID}") or b"").decode("ascii", "replace").split()
-        return [suffix for suffix in suffixes(path) if suffix in listed] if listed else []
-
-    def _keep(self, policy_index: int, hash_hex: str, partition_path: str) -> int:
+    def _keep(self, policy_index: int, partition: StoredPartition, hash_hex: str) -> int:
         try:
-            found = open_replica(self.fs, partition_path, hash_hex, self.secrets)
+            found = partition.open_replica(hash_hex)
         except DamagedObject:
             return 0  # The auditor or a read quarantines it. The other replicas send their own rows.
         if found is None:
@@ -122,10 +106,3 @@ def _row(found: OpenReplica, policy_index: int, account: str, container: str, ob
         content_type_timestamp=(times.content_type or times.data) if times.meta else None,
         meta_timestamp=times.meta,
     )  # fmt: skip
-
-
-def _listed(directory: str) -> list[str]:
-    try:
-        return sorted(os.listdir(directory))
-    except (FileNotFoundError, NotADirectoryError):
-        return []

@@ -14,7 +14,7 @@ from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.outbox.intent_markers import MARGIN_NS, boot_id, create_marker
 from objstore.storage.outbox.pending import DeferredUpdate, decode
 from tests.support.clock import SimClock
-from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, put, ts
+from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, outbox_of, put, ts
 from tests.support.passes import make_runner
 from tests.support.rings import make_ring
 
@@ -192,7 +192,7 @@ def test_a_row_that_waits_already_stays_as_it_is(place):
     address = make_address()
     put(place.engine, address, at=WRITTEN)
     kept = DeferredUpdate("PUT", "AUTH_v", "c", "o", {"x-timestamp": ts(WRITTEN).internal, "x-etag": "as it was said"})
-    place.engine.defer("sda", 0, address.hash_hex, ts(WRITTEN), kept)
+    outbox_of(place.engine).defer("sda", 0, address.hash_hex, ts(WRITTEN), kept)
     place.mark(0).abandon()
     place.run()
     assert place.rows()["PUT", "AUTH_v", "c", "o"]["x-etag"] == "as it was said"

@@ -5,7 +5,7 @@ import pytest
 from objstore.core.timestamp import Timestamp
 from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
 from objstore.ring.model import ReplicaLocation
-from objstore.storage.files.replica import ObjectReplica, ObjectTimestamps
+from objstore.storage.replicas import ObjectReplica, ObjectTimestamps
 from tests.support.rings import make_device
 
 NODES = tuple(ReplicaLocation(make_device(number), index=number) for number in range(3))

@@ -9,10 +9,10 @@ import pytest
 from objstore.core import pickles
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files import hashes
-from objstore.storage.files.cleanup import CleaningRules
-from objstore.storage.files.hashes import PartitionHashes, hash_parts
+from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.replica import inventory
-from objstore.storage.resolve import resolve
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.resolve import hash_parts, resolve
 from tests.support.objects import make_address, make_disk_engine, put, ts
 
 ADDRESS = make_address()

@@ -6,8 +6,9 @@ import shutil
 import pytest
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.cleanup import CleaningRules
-from objstore.storage.files.scrub import ScrubResult, scrub_partition
+from objstore.storage.files.scrub import scrub_partition
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.replicas import ScrubResult
 from tests.support.cluster import until
 from tests.support.objects import make_address, make_disk_engine, put, ts
 

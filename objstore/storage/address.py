@@ -1,0 +1,44 @@
+"""The address of an object on a drive, and the valid forms of its parts."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from objstore.core.hashing import SUFFIX_LENGTH
+
+_SUFFIX = re.compile(r"[0-9a-f]{3}\Z")
+_HASH = re.compile(r"[0-9a-f]{32}\Z")
+_DIGITS_MAX = 10
+
+
+class ObjectAddress(NamedTuple):
+    """The address of one object on one drive. It does not imply that the drive is usable or that the object exists.
+
+    device: The name of the drive.
+    partition: The partition number, as the text in the request.
+    hash_hex: The hash of the object's name.
+    """
+
+    device: str
+    partition: str
+    policy_index: int
+    name: str
+    hash_hex: str
+
+    @property
+    def suffix(self) -> str:
+        return self.hash_hex[-SUFFIX_LENGTH:]
+
+
+def is_partition(text: str) -> bool:
+    """Returns whether a name is a partition number in canonical decimal form."""
+    return text.isascii() and text.isdigit() and len(text) <= _DIGITS_MAX and str(int(text)) == text
+
+
+def is_suffix(text: str) -> bool:
+    return _SUFFIX.match(text) is not None
+
+
+def is_hash(text: str) -> bool:
+    return _HASH.match(text) is not None

@@ -1,0 +1,29 @@
+"""The interface through which the server and the daemons read the stored bytes of an object."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+
+class StoredBody(Protocol):
+    """The stored bytes of one object, open for reading."""
+
+    @property
+    def fd(self) -> int | None:
+        """A descriptor for sendfile, or None unless the body is the whole content of a file."""
+
+    def pread(self, count: int, offset: int) -> bytes: ...
+
+    def preadinto(self, view: memoryview, offset: int) -> int:
+        """Reads like pread(), but into the caller's buffer. Returns the number of bytes read."""
+
+    def pread_cached(self, count: int, offset: int) -> bytes | None:
+        """Reads like pread(), but returns None instead of waiting for the disk."""
+
+    def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
+        """Reads into a buffer and returns the number of bytes read, or None instead of waiting for the disk."""
+
+    def crc32c(self) -> int:
+        """Reads the whole body and returns its CRC32C. Raises OSError."""
+
+    def close(self) -> None: ...

@@ -1,0 +1,79 @@
+"""The table of storage engines, from which every process takes the engine of each policy.
+
+This is the only module outside files/ that may import that package (tests/unit/test_architecture.py). A new engine
+needs a row here, and a value of `diskfile_module` in config/cluster.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from objstore.core.hashing import HashSecrets
+from objstore.core.policy import FILE_ENGINE, MEMORY_ENGINE, Policies
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.engine import Engine, Engines, LocalReader, WriteSettings
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.local_reader import CachedFileReader
+from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.reclaim import RECLAIM_AGE_S
+
+
+@dataclass(frozen=True, slots=True)
+class EngineContext:
+    """The dependencies and settings of a process's engines.
+
+    reclaim_age_s: How long tombstones are kept.
+    reserve: The free space that uploads may not use.
+    """
+
+    devices: Devices
+    secrets: HashSecrets
+    clock: Clock
+    fs: Fs
+    reclaim_age_s: float = RECLAIM_AGE_S
+    reserve: Reserve = NO_RESERVE
+    writes: WriteSettings = WriteSettings()
+
+
+@dataclass(frozen=True, slots=True)
+class _Kind:
+    """The factories of one kind of engine. An optional capability is None if the engine lacks it."""
+
+    engine: Callable[[EngineContext], Engine]
+    local_reader: Callable[[], LocalReader] | None = None
+
+
+def engines_for(policies: Policies, context: EngineContext) -> Engines:
+    """Returns the engine of each policy. It does not touch any drive.
+
+    Policies of one kind share an instance, and with it the accounting of free space.
+    """
+    made = {name: _KINDS[name].engine(context) for name in {policy.engine for policy in policies}}
+    return {policy.index: made[policy.engine] for policy in policies}
+
+
+def local_readers_for(policies: Policies) -> dict[int, LocalReader]:
+    """Returns a reader for each policy whose engine supports local reads, by the policy's index."""
+    return {policy.index: make() for policy in policies if (make := _KINDS[policy.engine].local_reader) is not None}
+
+
+def _file_engine(context: EngineContext) -> Engine:
+    return DiskEngine(
+        context.devices,
+        context.secrets,
+        context.clock,
+        fs=context.fs,
+        reserve=context.reserve,
+        reclaim_age_s=context.reclaim_age_s,
+        settings=context.writes,
+    )
+
+
+def _memory_engine(context: EngineContext) -> Engine:
+    return MemoryEngine(context.devices, context.clock, context.reclaim_age_s, context.fs)
+
+
+_KINDS = {FILE_ENGINE: _Kind(_file_engine, CachedFileReader), MEMORY_ENGINE: _Kind(_memory_engine)}

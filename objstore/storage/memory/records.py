@@ -1,0 +1,104 @@
+"""The records of one object in memory, and their interpretation."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from objstore.runtime.checksum import crc32c
+from objstore.storage import metadata_merge
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
+from objstore.storage.replicas import DamagedObject, OpenReplica, times_of
+from objstore.storage.resolve import LiveSet, ObjectFile, resolve
+
+
+@dataclass(slots=True)
+class MemoryFile:
+    """The record of one PUT, POST or DELETE."""
+
+    headers: dict[str, str]
+    content: bytes = b""
+
+
+class MemoryBody:
+    def __init__(self, content: bytes) -> None:
+        self._content = content
+
+    @property
+    def fd(self) -> int | None:
+        return None
+
+    def pread(self, count: int, offset: int) -> bytes:
+        return self._content[offset : offset + count]
+
+    def preadinto(self, view: memoryview, offset: int) -> int:
+        data = self.pread(len(view), offset)
+        view[: len(data)] = data
+        return len(data)
+
+    def pread_cached(self, count: int, offset: int) -> bytes | None:
+        return self.pread(count, offset)
+
+    def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
+        return self.preadinto(buffer, offset)
+
+    def crc32c(self) -> int:
+        return crc32c(self._content)
+
+    def close(self) -> None:
+        return None
+
+
+@dataclass(slots=True)
+class MemoryObject:
+    """One object. The caller holds the lock of its drive.
+
+    files: The records, under the names of storage/resolve.py.
+    changed_ns: The wall-clock time of the last write.
+    """
+
+    name: str = ""
+    files: dict[str, MemoryFile] = field(default_factory=dict)
+    changed_ns: int = 0
+
+    @property
+    def live(self) -> LiveSet:
+        return resolve(self.files)
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        """Returns the object with its merged metadata. Raises DamagedObject."""
+        live = self.live
+        if live.data is None:
+            return Absent(live.tombstone.timestamp if live.tombstone else None)
+        data, written_at = self._checked(live.data), live.data.timestamp
+        headers, typed_at = metadata_merge.without_timestamps(data.headers), written_at
+        if live.meta is not None:
+            typed_by = live.content_type_meta or live.meta
+            posted = metadata_merge.posted_type(self.files[typed_by.name].headers, typed_by.content_type, written_at)
+            content_type, typed_at = posted if posted else (None, typed_at)
+            headers = metadata_merge.merged(data.headers, self.files[live.meta.name].headers, content_type, written_at)
+        timestamp = live.meta.timestamp if live.meta else written_at
+        body = MemoryBody(data.content)
+        return StoredObject(address, timestamp, written_at, typed_at, len(data.content), headers, body)
+
+    def open_replica(self) -> OpenReplica | None:
+        """Returns the unmerged records, or None if there is nothing to send. Raises DamagedObject."""
+        live = self.live
+        times = times_of(live)
+        if times is None:
+            return None
+        if live.data is None:
+            return OpenReplica(self.name, times)
+        data = self._checked(live.data)
+        meta = None if live.meta is None else dict(self.files[live.meta.name].headers)
+        if meta is not None and live.content_type_meta is not None:
+            typed = self.files[live.content_type_meta.name].headers
+            meta |= {key: typed[key] for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP) if key in typed}
+        return OpenReplica(self.name, times, dict(data.headers), meta, MemoryBody(data.content), len(data.content))
+
+    def _checked(self, file: ObjectFile) -> MemoryFile:
+        data = self.files[file.name]
+        stated = data.headers.get(CONTENT_LENGTH)
+        if stated != str(len(data.content)):
+            raise DamagedObject(f"{file.name} holds {len(data.content)} bytes, but its metadata says {stated}")
+        return data
