@@ -301,7 +301,7 @@ def make_services(
     )
     for ring in (rings.account, rings.container, *rings.objects.values()):
         ring.current  # noqa: B018  (load it now, so that an unusable ring stops the server from starting)
-    finder = LocalObjects.beside(directory, cluster.secrets) if settings.read_local_drives else None
+    finder = LocalObjects.beside(directory, cluster.secrets, cluster.policies) if settings.read_local_drives else None
     return Services(
         cluster, settings, policy_settings, rings, ConnectionPool(), SystemClock(), generations.create(), logger, finder
     )
