@@ -1,7 +1,7 @@
 """The table of storage engines, from which every process takes the engine of each policy.
 
-This is the only module outside files/ that may import that package (tests/unit/test_architecture.py). A new engine
-needs a row here, and a value of `diskfile_module` in config/cluster.py.
+Only this module and inspection.py may import an engine's package (tests/unit/test_architecture.py). A new engine needs
+a row here, an inspector there, and a value of `diskfile_module` in config/cluster.py.
 """
 
 from __future__ import annotations

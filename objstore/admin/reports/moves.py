@@ -6,11 +6,11 @@ drives. All partitions leave a drained drive, in steps.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from objstore.admin.rings import RingAdmin
+from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.rebalance.usage import ring_directory
 from objstore.ring.model import Device, Ring
 
@@ -39,7 +39,7 @@ def left_to_move(rings: RingAdmin) -> dict[Drive, int]:
 def _misplaced(directory: Path, ring: Ring, device: Device) -> int:
     """Counts the partitions in a directory that the ring assigns elsewhere. On a drained drive, all of them count."""
     try:
-        held = [int(name) for name in os.listdir(directory) if name.isdecimal()]
+        held = [int(name) for name in partitions_in(directory)]
     except OSError:
         return 0
     if not device.weight:

@@ -10,15 +10,14 @@ import os
 import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import islice
 from pathlib import Path
 
 from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.local.identity import drive_paths, drive_problem, inspecting_guards
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.inspection import sample_timestamps
 
 DEADLINE_S = 15.0
 """The deadline for all drives together. A healthy drive needs milliseconds."""
@@ -27,7 +26,6 @@ FREE_MIN = 0.10
 AHEAD_MAX_S = 60.0
 FILES_SAMPLED = 2000
 """The number of files per drive that are checked for timestamps in the future."""
-_OBJECT_SUFFIXES = (".data", ".meta", ".ts")
 
 
 def check_drives(servers: Sequence[ServerFile], deadline_s: float = DEADLINE_S) -> Iterator[DoctorFinding]:
@@ -128,18 +126,7 @@ def _write_test(path: Path, fs: Fs) -> Iterator[DoctorFinding]:
 def _newest_ahead(path: Path, now_s: float) -> tuple[float, str]:
     """Returns how many seconds the newest sampled file is ahead of now_s, and that file's name."""
     newest, newest_name = 0.0, ""
-    for name in islice(_names(path), FILES_SAMPLED):
-        try:
-            written_s = Timestamp.parse(name.rpartition(".")[0]).seconds
-        except InvalidTimestamp:
-            continue
-        if written_s - now_s > newest:
-            newest, newest_name = written_s - now_s, name
+    for name, written in sample_timestamps(path, FILES_SAMPLED):
+        if written.seconds - now_s > newest:
+            newest, newest_name = written.seconds - now_s, name
     return newest, newest_name
-
-
-def _names(path: Path) -> Iterator[str]:
-    for top in sorted(path.glob("objects*")):
-        for file in top.glob("*/*/*/*"):
-            if file.suffix in _OBJECT_SUFFIXES:
-                yield file.name

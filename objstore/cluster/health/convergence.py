@@ -13,11 +13,13 @@ A report that is missing or unreadable is not evidence.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, scan_servers
 from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
@@ -111,5 +113,9 @@ def _number(entry: Mapping[str, Any], name: str) -> float | None:
 def _has_partitions(drives: list[Path], kind: str) -> bool:
     """Returns whether any drive has a partition. This distinguishes an idle replicator from one that did not find its
     drives in the rings, which also has no jobs."""
-    patterns = (f"{kind}s/[0-9]*", f"{kind}s-*/[0-9]*")
-    return any(True for drive in drives for pattern in patterns for _ in drive.glob(pattern))
+    for drive in drives:
+        for top in (drive / f"{kind}s", *drive.glob(f"{kind}s-*")):
+            with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
+                if partitions_in(top):
+                    return True
+    return False

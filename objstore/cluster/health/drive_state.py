@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from objstore.cluster.health.rules import DriveSnapshot
+from objstore.cluster.local.drive_contents import partitions_in
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.storage.quarantine import quarantined
 
@@ -71,10 +72,9 @@ def _pending_names(device: Path) -> Iterator[str]:
 
 
 def _partitions(device: Path) -> int:
-    """Counts the partition directories of accounts, containers and the objects of every policy."""
+    """Counts the partitions of accounts, containers and the objects of every policy."""
     return sum(
-        name.isdecimal()
+        len(partitions_in(device / top))
         for top in os.listdir(device)
         if top in ("accounts", "containers", "objects") or top.startswith("objects-")
-        for name in os.listdir(device / top)
     )

@@ -8,26 +8,27 @@ from pathlib import Path
 
 from objstore.core.hashing import HashSecrets
 from objstore.db.maintenance.check import names_in
-from objstore.runtime.disk.fs import Fs
-from objstore.storage.files import metadata
+from objstore.storage.inspection import sample_names
 
 _FILES_CHECKED = 3
 """Number of files sampled for each kind of data. It is more than one, so that a stray file does not decide."""
 _DATABASES = ("accounts/*/*/*/*.db", "containers/*/*/*/*.db")
-_OBJECTS = ("objects/*/*/*/*.data", "objects-*/*/*/*/*.data")
 
 
 def sampled(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool]]:
     """Yields each sampled file and whether its stored name hashes to its path. Unreadable files are skipped."""
-    for pattern in (*_DATABASES, *_OBJECTS):
+    for pattern in _DATABASES:
         for file in islice(drive.glob(pattern), _FILES_CHECKED):
             try:
-                if pattern in _DATABASES:
-                    yield file, secrets.hash_path(*names_in(file)) == file.stem.partition("_")[0]
-                else:
-                    yield file, secrets.hash_path(*_object_names(file)) == file.parent.name
-            except (OSError, ValueError, metadata.BadMetadata):
+                yield file, secrets.hash_path(*names_in(file)) == file.stem.partition("_")[0]
+            except (OSError, ValueError):
                 continue
+    for file, name, hash_hex in sample_names(drive, _FILES_CHECKED):
+        try:
+            account, container, obj = name.removeprefix("/").split("/", 2)
+            yield file, secrets.hash_path(account, container, obj) == hash_hex
+        except ValueError:
+            continue
 
 
 def foreign_file(drive: Path, secrets: HashSecrets) -> Path | None:
@@ -39,10 +40,3 @@ def foreign_file(drive: Path, secrets: HashSecrets) -> Path | None:
             return None
         first = first or file
     return first
-
-
-def _object_names(file: Path) -> tuple[str, str, str]:
-    with file.open("rb") as opened:
-        name = metadata.read(Fs(), opened.fileno(), lambda _: None).name
-    account, container, obj = name.removeprefix("/").split("/", 2)
-    return account, container, obj

@@ -14,6 +14,7 @@ from itertools import chain
 from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS
+from objstore.cluster.local.drive_contents import bytes_in
 from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.plan import DriveUsage, Place
 from objstore.ring.model import Ring
@@ -26,7 +27,6 @@ DRIVE_S = 10.0
 ENTRIES_MAX = 20_000
 """Maximum number of files and directories visited for each drive and ring. That takes about a second if the inodes are
 not cached."""
-_BLOCK_BYTES = 512
 
 
 def measure_usage(
@@ -70,7 +70,9 @@ def ring_directory(ring: str) -> str:
 def _sizes(drive: Path, held: Sequence[tuple[str, int]]) -> list[tuple[str, int, int]]:
     """Returns (ring, bytes, partition replicas) for each (ring, partition replicas) in `held` whose directory can be
     read."""
-    sizes = [(name, _bytes_of(drive / ring_directory(name)), count) for name, count in held]
+    sizes = [
+        (name, bytes_in(drive / ring_directory(name), PARTITIONS_SAMPLED, ENTRIES_MAX), count) for name, count in held
+    ]
     return [(name, size, count) for name, size, count in sizes if size is not None]
 
 
@@ -82,44 +84,6 @@ def _held_here(ring: Ring, server: ServerFile) -> Iterator[tuple[str, int]]:
     for device in ring.devices:
         if device is not None and (device.ip, device.port) == server.address and counts[device.id]:
             yield device.device, counts[device.id]
-
-
-def _bytes_of(top: Path) -> int | None:
-    """Estimates the size of all partitions under a directory from a sample. Returns None if it cannot be read."""
-    try:
-        names = sorted((name for name in os.listdir(top) if name.isdecimal()), key=int)
-        if not names:
-            return 0
-        step = max(1, len(names) // PARTITIONS_SAMPLED)
-        budget = [ENTRIES_MAX]
-        sizes = [_tree_bytes(str(top / name), budget) for name in names[::step]]
-    except FileNotFoundError:
-        return 0 if top.parent.is_dir() else None
-    except OSError:
-        return None
-    whole = [size for size in sizes if size is not None]
-    return sum(whole) * len(names) // len(whole) if whole else None
-
-
-def _tree_bytes(directory: str, budget: list[int]) -> int | None:
-    """Returns the size of a directory tree, or None if the budget of entries runs out."""
-    total = 0
-    with os.scandir(directory) as entries:
-        for entry in entries:
-            budget[0] -= 1
-            if budget[0] < 0:
-                return None
-            try:
-                if entry.is_dir(follow_symlinks=False):
-                    below = _tree_bytes(entry.path, budget)
-                    if below is None:
-                        return None
-                    total += below
-                else:
-                    total += entry.stat(follow_symlinks=False).st_blocks * _BLOCK_BYTES
-            except FileNotFoundError:
-                continue  # The entry was replaced or deleted in the meantime.
-    return total
 
 
 def _free_bytes(paths: Mapping[Place, Path]) -> dict[Place, int]:

@@ -60,9 +60,12 @@ class MemoryDrive:
         return contents.objects.pop(address.hash_hex)
 
 
-def memory_drive(path: str) -> MemoryDrive:
-    """Returns the contents of the drive whose directory is at `path`. Raises OSError."""
-    key = path, os.stat(path).st_ino
+def memory_drive(path: str, inode: int | None = None) -> MemoryDrive:
+    """Returns the contents of the drive whose directory is at `path`. Raises OSError.
+
+    inode: Selects a directory that will be moved to the path, instead of the one that is there.
+    """
+    key = path, os.stat(path).st_ino if inode is None else inode
     return _DRIVES.get(key) or _DRIVES.setdefault(key, MemoryDrive(path))
 
 

@@ -1,0 +1,55 @@
+"""Inspection of a directory that has one subdirectory for each partition, as databases and the file engine do."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+_BLOCK_BYTES = 512
+
+
+def partition_names(top: Path) -> list[str]:
+    """Returns the partitions under a directory, in any order. Raises OSError, also if the directory is missing."""
+    return [name for name in os.listdir(top) if name.isdecimal()]
+
+
+def estimated_bytes(top: Path, sampled: int, entries_max: int) -> int | None:
+    """Estimates the size of all partitions under a directory from a sample. Returns None if it cannot be read.
+
+    sampled: The number of partitions to measure.
+    entries_max: The maximum number of files and directories to visit.
+    """
+    try:
+        names = sorted(partition_names(top), key=int)
+        if not names:
+            return 0
+        step = max(1, len(names) // sampled)
+        budget = [entries_max]
+        sizes = [_tree_bytes(str(top / name), budget) for name in names[::step]]
+    except FileNotFoundError:
+        return 0 if top.parent.is_dir() else None
+    except OSError:
+        return None
+    whole = [size for size in sizes if size is not None]
+    return sum(whole) * len(names) // len(whole) if whole else None
+
+
+def _tree_bytes(directory: str, budget: list[int]) -> int | None:
+    """Returns the size of a directory tree, or None if the budget of entries runs out."""
+    total = 0
+    with os.scandir(directory) as entries:
+        for entry in entries:
+            budget[0] -= 1
+            if budget[0] < 0:
+                return None
+            try:
+                if entry.is_dir(follow_symlinks=False):
+                    below = _tree_bytes(entry.path, budget)
+                    if below is None:
+                        return None
+                    total += below
+                else:
+                    total += entry.stat(follow_symlinks=False).st_blocks * _BLOCK_BYTES
+            except FileNotFoundError:
+                continue  # The entry was replaced or deleted in the meantime.
+    return total

@@ -1,0 +1,61 @@
+"""Read-only inspection of the objects on a drive, for status, planning and the checks of new drives.
+
+These callers have no engine: a drive may belong to no cluster yet, or to another one. Every engine that stores objects
+on drives therefore has an inspector that recognizes its own format, and each function here combines all inspectors.
+
+`top` is the directory of one policy on one drive (drive.py). Any call blocks for as long as the drive stalls.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Protocol
+
+from objstore.core.timestamp import Timestamp
+from objstore.storage.files.inspection import FileInspector
+
+
+class FormatInspector(Protocol):
+    """The functions of this module, for the objects in one engine's format."""
+
+    def partitions(self, top: Path) -> list[str]: ...
+
+    def estimated_bytes(self, top: Path, sampled: int, entries_max: int) -> int | None: ...
+
+    def sample_names(self, drive: Path, count: int) -> Iterator[tuple[Path, str, str]]: ...
+
+    def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]: ...
+
+
+_INSPECTORS: tuple[FormatInspector, ...] = (FileInspector(),)
+
+
+def partitions(top: Path) -> list[str]:
+    """Returns the partitions of a policy, in any order. Raises OSError, also if the directory is missing."""
+    return list({name for inspector in _INSPECTORS for name in inspector.partitions(top)})
+
+
+def estimated_bytes(top: Path, sampled: int, entries_max: int) -> int | None:
+    """Estimates the space that a policy's objects occupy. Returns None if the drive cannot be read.
+
+    sampled: The number of partitions to measure, if an engine keeps no total.
+    entries_max: The maximum number of files and directories that an engine may visit.
+    """
+    sizes = [inspector.estimated_bytes(top, sampled, entries_max) for inspector in _INSPECTORS]
+    return None if None in sizes else sum(size or 0 for size in sizes)
+
+
+def sample_names(drive: Path, count: int) -> Iterator[tuple[Path, str, str]]:
+    """Yields the file, the stored name and the hash of a few objects. Unreadable objects are skipped.
+
+    count: The number of objects to read from policy 0, and from all other policies together.
+    """
+    for inspector in _INSPECTORS:
+        yield from inspector.sample_names(drive, count)
+
+
+def sample_timestamps(drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]:
+    """Yields the record name (resolve.py) and the timestamp of up to `count` writes in each format."""
+    for inspector in _INSPECTORS:
+        yield from inspector.sample_timestamps(drive, count)
