@@ -91,6 +91,40 @@ def test_pure_packages_are_pure(path):
         assert not any(name == banned or name.startswith(banned + ".") for banned in PURE_MAY_NOT), f"imports {name}"
 
 
+# The modules that may import an engine's package from outside it, and why.
+ENGINE_IMPORTERS = {
+    "storage/engines.py": "It builds the engines.",
+    "storage/inspection.py": "It lists their inspectors.",
+    "compatibility/retired.py": "It keeps released functions that take or return a particular engine.",
+    "cli/tools/object_info.py": "Its argument is one file of the file engine.",
+}
+FILE_LAYOUT = re.compile(r"hashes\.(pkl|invalid)|\.(data|meta|ts)$|^objects[^ ]*/\*|\.lock-replication$")
+
+
+def test_only_the_listed_modules_import_an_engine():
+    importers = {
+        relative(path)
+        for path in MODULES
+        for name in imports(path)
+        for engine in ("files", "memory")
+        if f"{name}.".startswith(f"objstore.storage.{engine}.") and not relative(path).startswith(f"storage/{engine}/")
+    }
+    assert importers == ENGINE_IMPORTERS.keys(), "use storage/engine.py and storage/engines.py"
+
+
+def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
+    spelled = {
+        (relative(path), node.value)
+        for path in MODULES
+        if not relative(path).startswith(("storage/", "compatibility/")) and relative(path) not in ENGINE_IMPORTERS
+        if re.search(r"""hashes\.(pkl|inv)|\.(data|meta|ts)["']|objects[^ ]*/\*|\.lock-""", text := path.read_text())
+        for node in ast.walk(ast.parse(text))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and " " not in node.value
+        if FILE_LAYOUT.search(node.value)
+    }
+    assert not spelled, "use storage/engine.py or storage/inspection.py"
+
+
 def test_only_the_restricted_reader_unpickles():
     loaders = {
         relative(path)
