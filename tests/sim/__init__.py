@@ -11,6 +11,7 @@
     python -m tests.sim --mix churn --seeds 1..40     the same, of one container that is made and deleted all the time
     python -m tests.sim --mix race --seeds 1..40      the same, of one object that everybody writes all the time
     python -m tests.sim --mix moves --seeds 1..40     whether a request fails when a drive is lost during a change
+    python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
 
 What runs is objstore itself: the proxy application, the HTTP client and server with their framing, the three storage
 servers with engine and brokers, SQLite, rings that are really built, every daemon with its runner. What is simulated

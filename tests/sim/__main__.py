@@ -29,6 +29,7 @@ host.install()
 
 from tests.sim.mutations import MUTATIONS  # noqa: E402  (objstore may be imported only now)
 from tests.sim.run import JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
+from tests.sim.stores import STORES  # noqa: E402
 from tests.sim.tally import Tally  # noqa: E402
 from tests.sim.troubles import TROUBLES, troubles_of  # noqa: E402
 
@@ -126,6 +127,7 @@ def _parser() -> argparse.ArgumentParser:
         f"there are {', '.join(TROUBLES)} "
         "(default: none, then each alone)",
     )
+    parser.add_argument("--engine", choices=STORES, default="files", help="the storage engine of every policy")
     parser.add_argument("--mutation", choices=sorted(MUTATIONS), help="break something on purpose")
     parser.add_argument("--keep", action="store_true", help="leave the nodes' files where they are")
     parser.add_argument("--memory", type=Path, default=_memory(), metavar="DIR", help="where the nodes' files are")
@@ -176,7 +178,9 @@ def _start(run: _Run, arguments: argparse.Namespace) -> tuple[int, int]:
             MUTATIONS[arguments.mutation]()
         seed, faults = run
         troubles = troubles_of(faults, seed)
-        outcome = run_seed(seed, arguments.memory, keeps=arguments.keep, mix=arguments.mix, troubles=troubles)
+        outcome = run_seed(
+            seed, arguments.memory, keeps=arguments.keep, mix=arguments.mix, engine=arguments.engine, troubles=troubles
+        )
         with open(sending, "wb") as file:
             file.write(json.dumps(asdict(outcome)).encode("utf-8", "backslashreplace"))
         status = 0
@@ -207,7 +211,8 @@ def _digest(trace: list[str]) -> str:
 
 def _tell(seed: int, outcome: dict, arguments: argparse.Namespace) -> None:
     trace = outcome["trace"] if arguments.trace else outcome["trace"][-_TAIL:]
-    print(f"--- seed {seed} failed; all of it: python -m tests.sim --mix {arguments.mix} --seed {seed} --trace")
+    options = f"--mix {arguments.mix} --engine {arguments.engine}"
+    print(f"--- seed {seed} failed; all of it: python -m tests.sim {options} --seed {seed} --trace")
     print("\n".join(trace))
     for problem in outcome["problems"]:
         print(f"seed {seed}: {problem}")

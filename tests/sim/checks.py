@@ -14,10 +14,11 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import StoredObject
-from objstore.storage.files.engine import DiskEngine
+from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.resolve import hash_parts, resolve
 from tests.sim.clients import ACCOUNT, OBJECTS, Clients
 from tests.sim.conversation import Answer
+from tests.sim.disk import SimFs
 from tests.sim.history import Fate, History, Write
 from tests.sim.host import EPOCH_S, HOST
 from tests.sim.nodes import Node
@@ -106,21 +107,21 @@ class Checks:
 
     def _copies_of(self, index: int) -> Iterator[str]:
         """Problems with the copies of a policy, and each path that it has an object of."""
-        top = policy_directory("objects", index)
         ring = self._world.ring(policy_directory("object", index))
         found: dict[str, dict[tuple[str, str], tuple[str, ...]]] = defaultdict(dict)
         partitions: dict[str, str] = {}
         objects: set[str] = set()
-        for node, disk, directory in self._hash_directories(top):
-            names = [path.name for path in directory.iterdir()]
+        drives = [(node, disk) for node in self._world.nodes for disk in node.disks]
+        stored = [(node, disk, each) for node, disk in drives for each in node.store.replicas(node.root / disk, index)]
+        for node, disk, (partition, hash_hex, names) in stored:
             live = resolve(names)
             if live.data is not None:
-                objects.add(directory.name)
+                objects.add(hash_hex)
             else:  # A POST whose data never came is kept for a week; it means nothing without.
                 live = live._replace(meta=None, content_type_meta=None)
             if hash_parts(live):
-                found[directory.name][node.name, disk] = tuple(hash_parts(live))
-                partitions[directory.name] = directory.parts[-3]
+                found[hash_hex][node.name, disk] = tuple(hash_parts(live))
+                partitions[hash_hex] = partition
         paths = {self._hash(path): path for path in self._paths()}
         for hash_hex, copies in sorted(found.items()):
             homes = self._homes(ring.primaries(int(partitions[hash_hex])))
@@ -138,9 +139,9 @@ class Checks:
     ) -> Iterator[str]:
         expected = self._there[path]
         for name, disk in sorted(homes):
-            engine = DiskEngine(
-                Devices(self._world.node(name).root, mount_check=False), self._world.secrets, SystemClock()
-            )
+            devices = Devices(self._world.node(name).root, mount_check=False)
+            context = EngineContext(devices, self._world.secrets, SystemClock(), SimFs())
+            engine = engines_for(self._world.policies, context)[index]
             address = ObjectAddress(disk, partition, index, path.removeprefix("/v1"), hash_hex)
             try:
                 stored = engine.open(address)

@@ -6,19 +6,15 @@ acknowledged write is on two devices at least. Everything else may strike anybod
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
-from pathlib import Path
 
 import eventlet
 
-from tests.sim.disk import SimFs
 from tests.sim.history import Fate, Write
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import DAEMONS, Node
 from tests.sim.world import World
-from tests.support.durability import Content
 
 Fault = Callable[[], object]
 _WEIGHTS = {"daemon pass": 6, "power cut": 2}
@@ -229,15 +225,14 @@ class Faults:
                 node.run_pass("object-replicator")
         self._world.network.blocked.difference_update(pairs)
 
-    def flip(self) -> Path | None:
-        """A byte of a file's content changes, or its end is lost; nobody is told. The file."""
-        files = list(self.victim.data_files(self.victim_disk))
-        if not files:
+    def flip(self) -> str | None:
+        """Silently corrupts the body of one object on the victim, and returns the object's hash."""
+        found = self.victim.store.corrupt(self.victim.root / self.victim_disk, self._chance)
+        if found is None:
             return None
-        path = self._chance.choice(files)
-        _damage(path)
-        HOST.trace(f"damaged {self.victim.name} {path.parent.name[-6:]} {path.name}")
-        return path
+        hash_hex, name = found
+        HOST.trace(f"damaged {self.victim.name} {hash_hex[-6:]} {name}")
+        return hash_hex
 
     # Rings and daemons
 
@@ -256,16 +251,3 @@ class Faults:
     def _daemon_pass(self) -> None:
         replicators = [name for name in DAEMONS if name.endswith("replicator")]
         self._node().run_pass(self._chance.choice((*DAEMONS, *replicators, *replicators)))
-
-
-def _damage(path: Path) -> None:
-    content = Content.of(str(path))
-    if content.data and HOST.random.random() < 0.7:
-        at = HOST.random.randrange(len(content.data))
-        content.data = content.data[:at] + bytes([content.data[at] ^ 0x40]) + content.data[at + 1 :]
-    else:
-        content.data = content.data[: len(content.data) // 2] or b"?"
-    with open(path, "r+b") as file:
-        file.write(content.data)
-        file.truncate()
-    SimFs.shadow.files[os.stat(path).st_ino] = content

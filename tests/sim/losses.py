@@ -50,7 +50,7 @@ class Losses:
             return
         for container in CONTAINERS:
             for name in OBJECTS:
-                if self._world.secrets.hash_path("AUTH_a", container, name) == damaged.parent.name:
+                if self._world.secrets.hash_path("AUTH_a", container, name) == damaged:
                     self._clients.get_again(f"{ACCOUNT}/{container}/{name}", _READS)
 
     def _write_and_black_out(self) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +25,7 @@ from objstore.runtime.disk.devices import Devices
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST, Ended, Process
 from tests.sim.network import Network, SimServer
-from tests.support.durability import ByChance
+from tests.sim.stores import Store
 
 PORTS = {"object": 6200, "container": 6201, "account": 6202}
 _FACTORIES = {"object": object_factory, "container": container_factory, "account": account_factory}
@@ -66,7 +65,8 @@ PROXY_SETTINGS = {"account_autocreate": "yes", "allow_account_management": "yes"
 class Node:
     """name: also of its directory in the world. disks: names of its devices."""
 
-    def __init__(self, world: Path, number: int, disks: list[str], network: Network) -> None:
+    def __init__(self, world: Path, number: int, disks: list[str], network: Network, store: Store) -> None:
+        self.store = store
         self.name = f"n{number}"
         self.ip = f"192.0.2.{number + 1}"
         self.root = world / self.name / "devices"
@@ -154,7 +154,7 @@ class Node:
             self.boots += 1
             for disk in self.disks:
                 if (self.root / disk).is_dir():
-                    SimFs.shadow.power_cut(str(self.root / disk), ByChance(HOST.random))
+                    self.store.power_cut(self.root / disk)
 
     def _end(self, process: Process) -> None:
         process.kill()
@@ -190,6 +190,8 @@ class Node:
         """A copy of all its disks, as they are."""
         target = self.root.parent / f"saved-{HOST.random.randrange(1 << 30)}"
         shutil.copytree(self.root, target)
+        for disk in self.disks:
+            self.store.save(self.root / disk, target / disk)
         return target
 
     def restore(self, saved: Path) -> None:
@@ -201,11 +203,7 @@ class Node:
 
     def lose_object(self, disk: str, timestamp: Timestamp) -> None:
         """The file of one upload is gone for good, and with it the digests that knew it."""
-        for path in (self.root / disk / "objects").glob(f"*/*/*/{timestamp.internal}.data"):
-            path.unlink()
-            (path.parents[2] / "hashes.pkl").unlink(missing_ok=True)
-            for directory in (path.parent, path.parents[2]):
-                SimFs.shadow.directory_synced(str(directory))
+        self.store.lose(self.root / disk, timestamp)
 
     def lose_database(self, disk: str, kind: str, hash_hex: str) -> None:
         """A container's (or account's) directory is gone for good."""
@@ -215,9 +213,6 @@ class Node:
 
     def has_waiting_rows(self, disk: str) -> bool:
         return any((self.root / disk / "async_pending").glob("*/*"))
-
-    def data_files(self, disk: str) -> Iterator[Path]:
-        yield from sorted((self.root / disk / "objects").glob("*/*/*/*.data"))
 
     # Daemons
 

@@ -56,6 +56,6 @@ class Reaped:
         hash_hex = self._world.secrets.hash_path(account, container, name)
         for node in self._world.nodes:
             for disk in node.disks:
-                for directory in (node.root / disk / "objects").glob(f"*/*/{hash_hex}"):
-                    if resolve([path.name for path in directory.iterdir()]).data is not None:
+                for replica in node.store.replicas(node.root / disk, 0):
+                    if replica.hash_hex == hash_hex and resolve(replica.names).data is not None:
                         yield f"{account}/{container}/{name}: still on {node.name}/{disk}; the account was deleted"

@@ -78,13 +78,14 @@ def run_seed(
     *,
     keeps: bool = False,
     mix: str = "plain",
+    engine: str = "files",
     clients: int = 3,
     requests: int = 14,
     faults: int = 9,
     troubles: Sequence[str] = (),
 ) -> Outcome:
     """memory: a directory, best on a memory file system. keeps: leave the world's files there, to be looked at. mix: of
-    MIXES. troubles: of the mix `reads`, whose clients and faults have no other numbers."""
+    MIXES. troubles: of the mix `reads`, whose clients and faults have no other numbers. engine: of STORES."""
     HOST.begin(seed)
     outcome = Outcome(seed)
     SimFs.shadow = Shadow(holds=not is_memory(memory))
@@ -96,9 +97,11 @@ def run_seed(
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     try:
         if mix in JUDGED:
-            _converse(World(root, skews_s=(0.0,)), outcome, troubles, JUDGED[mix])
+            _converse(World(root, skews_s=(0.0,), engine=engine), outcome, troubles, JUDGED[mix])
         else:
-            _play(World(root, 2 if mix == "policies" else 1), outcome, mix, clients, requests, faults)
+            _play(World(root, 2 if mix == "policies" else 1, engine=engine), outcome, mix, clients, requests, faults)
+        if engine == "memory":
+            outcome.problems += [f"an object file exists: {path}" for path in root.glob("*/devices/*/objects*/*/*")]
     except Stuck as error:
         outcome.problems.append(
             f"stuck: {error}\n{''.join(traceback.format_exception(error))}\n{where_everybody_waits()}"

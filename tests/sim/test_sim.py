@@ -91,6 +91,22 @@ def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
     assert "16 seeds, 0 failed" in passes("--seeds", "1..16", "--jobs", "2")
 
 
+def test_the_cluster_heals_on_the_memory_engine():
+    assert "3 seeds, 0 failed" in passes("--engine", "memory", "--seeds", "1..3")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies"])
+def test_the_cluster_heals_on_the_memory_engine_in_every_mix(mix):
+    assert "4 seeds, 0 failed" in passes("--engine", "memory", "--mix", mix, "--seeds", "4..7", "--jobs", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("mix", "faults"), [("reads", "in-turns"), ("race", "busy,clocks"), ("moves", "none")])
+def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
+    passes("--engine", "memory", "--mix", mix, "--faults", faults, "--seeds", "2..3", "--jobs", "2")
+
+
 @pytest.mark.long
 def test_after_all_faults_everything_is_there_in_many_more_runs():
     assert "234 seeds, 0 failed" in passes("--seeds", "17..250", "--jobs", "2")

@@ -16,6 +16,7 @@ from objstore.ring.model import Ring
 from tests.sim.host import HOST, Process
 from tests.sim.network import Network
 from tests.sim.nodes import PORTS, Node, make_proxy
+from tests.sim.stores import STORES
 
 PART_POWER = 3
 SWIFT_CONF = """[swift-hash]
@@ -47,16 +48,25 @@ class Proxy:
 
 class World:
     """root: an empty directory on a memory file system. policy_count: the first so many of POLICIES are there. skews_s:
-    by which clocks may be wrong."""
+    by which clocks may be wrong. engine: the storage engine of every policy, as a key of STORES."""
 
-    def __init__(self, root: Path, policy_count: int = 1, skews_s: Sequence[float] = SKEWS_S) -> None:
+    def __init__(
+        self, root: Path, policy_count: int = 1, skews_s: Sequence[float] = SKEWS_S, engine: str = "files"
+    ) -> None:
+        self.store = STORES[engine]
         self.root = root
         self._skews_s = skews_s
         self.policy_count = policy_count
         self.network = Network()
         chance = HOST.random
         self.nodes = [
-            Node(root, number, [f"d{number}{letter}" for letter in "ab"[: chance.choice((1, 1, 2))]], self.network)
+            Node(
+                root,
+                number,
+                [f"d{number}{letter}" for letter in "ab"[: chance.choice((1, 1, 2))]],
+                self.network,
+                self.store,
+            )
             for number in range(chance.choice((4, 4, 5)))
         ]
         kinds = [*PORTS, "object-1"] if policy_count > 1 else [*PORTS]
@@ -78,14 +88,17 @@ class World:
             name = f"p{number}"
             self.directories[name] = self.root / name
             self.directories[name].mkdir()
-        conf = SWIFT_CONF + _SECOND_POLICY * (self.policy_count - 1) + f"[objstore]\nconsistency = {consistency}\n"
+        engine = f"diskfile_module = {self.store.diskfile_module}\n"
+        conf = SWIFT_CONF + engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
+        conf += f"[objstore]\nconsistency = {consistency}\n"
         for name, directory in self.directories.items():
             (directory / "swift.conf").write_text(conf)
             self.push_rings(name)
         for node in self.nodes:
             node.start()
         self.proxies = [Proxy(name, self.directories[name], HOST.random.choice(self._skews_s)) for name in ("p0", "p1")]
-        self.secrets = load_cluster(self.nodes[0].swift_dir).secrets
+        cluster = load_cluster(self.nodes[0].swift_dir)
+        self.secrets, self.policies = cluster.secrets, cluster.policies
 
     def rebalance(self, *, lists_moves: bool = False, has_arrived: bool = False) -> None:
         """Make new rings of the builders, to be pushed.

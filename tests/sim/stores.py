@@ -1,0 +1,120 @@
+"""The simulator's direct access to the objects of each engine: listing replicas, and losing or corrupting them.
+
+Everything else in the simulator is the same for all engines. `drive` is the directory of a drive.
+"""
+
+from __future__ import annotations
+
+import copy
+import os
+import random
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from objstore.core.policy import policy_directory
+from objstore.core.timestamp import Timestamp
+from objstore.storage.memory.drive import memory_drive
+from objstore.storage.resolve import DATA, data_name
+from tests.sim.disk import SimFs
+from tests.sim.host import HOST
+from tests.support.durability import ByChance, Content
+
+
+class StoredReplica(NamedTuple):
+    """One object on one drive, with the names of its files or records."""
+
+    partition: str
+    hash_hex: str
+    names: list[str]
+
+
+class FileStore:
+    """The objects of the file engine."""
+
+    diskfile_module = ""
+
+    def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
+        for path in sorted((drive / policy_directory("objects", policy_index)).glob("*/???/" + "?" * 32)):
+            yield StoredReplica(path.parts[-3], path.name, os.listdir(path))
+
+    def lose(self, drive: Path, timestamp: Timestamp) -> None:
+        """Durably removes the data of one upload, and the suffix hashes that included it."""
+        for path in (drive / "objects").glob(f"*/*/*/{data_name(timestamp)}"):
+            path.unlink()
+            (path.parents[2] / "hashes.pkl").unlink(missing_ok=True)
+            for directory in (path.parent, path.parents[2]):
+                SimFs.shadow.directory_synced(str(directory))
+
+    def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
+        """Silently corrupts one body of policy 0, if there is any, and returns its hash and the name of its data."""
+        files = sorted((drive / "objects").glob(f"*/*/*/*{DATA}"))
+        if not files:
+            return None
+        path = chance.choice(files)
+        content = Content.of(str(path))
+        content.data = _corrupted(content.data)
+        with open(path, "r+b") as file:
+            file.write(content.data)
+            file.truncate()
+        SimFs.shadow.files[os.stat(path).st_ino] = content
+        return path.parent.name, path.name
+
+    def save(self, drive: Path, saved: Path) -> None:
+        """Completes `saved`, which is a copy of the drive's directory and will later take its place."""
+
+    def power_cut(self, drive: Path) -> None:
+        """Replaces the drive's directory with one that holds what was synced, and a random part of the rest."""
+        SimFs.shadow.power_cut(str(drive), ByChance(HOST.random))
+
+
+class MemoryStore:
+    """The objects of the memory engine. They outlive simulated processes, like a drive that syncs every write."""
+
+    diskfile_module = "egg:objstore#testing.memory"
+
+    def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
+        for (index, partition), contents in sorted(memory_drive(str(drive)).partitions.items()):
+            if index == policy_index:
+                for hash_hex, found in sorted(contents.objects.items()):
+                    yield StoredReplica(partition, hash_hex, list(found.files))
+
+    def lose(self, drive: Path, timestamp: Timestamp) -> None:
+        for replica in list(self.replicas(drive, 0)):
+            contents = memory_drive(str(drive)).contents(0, replica.partition)
+            if contents.objects[replica.hash_hex].files.pop(data_name(timestamp), None) is not None:
+                contents.touch()
+
+    def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
+        found = [(each, name) for each in self.replicas(drive, 0) for name in each.names if name.endswith(DATA)]
+        if not found:
+            return None
+        replica, name = chance.choice(found)
+        file = memory_drive(str(drive)).contents(0, replica.partition).objects[replica.hash_hex].files[name]
+        file.content = _corrupted(file.content)
+        return replica.hash_hex, name
+
+    def save(self, drive: Path, saved: Path) -> None:
+        source, target = memory_drive(str(drive)), memory_drive(str(drive), saved.stat().st_ino)
+        target.partitions = copy.deepcopy(source.partitions)
+        target.promises, target.earlier_promises = dict(source.promises), dict(source.earlier_promises)
+
+    def power_cut(self, drive: Path) -> None:
+        """Cuts the power for the drive's files, and moves all objects to the directory that replaces it."""
+        old = memory_drive(str(drive))
+        SimFs.shadow.power_cut(str(drive), ByChance(HOST.random))
+        new = memory_drive(str(drive))
+        new.partitions, new.promises, new.earlier_promises = old.partitions, old.promises, old.earlier_promises
+        old.partitions, old.promises, old.earlier_promises = {}, {}, {}
+
+
+Store = FileStore | MemoryStore
+STORES: dict[str, Store] = {"files": FileStore(), "memory": MemoryStore()}
+
+
+def _corrupted(data: bytes) -> bytes:
+    """Returns the data with one bit flipped, or without its second half."""
+    if data and HOST.random.random() < 0.7:
+        at = HOST.random.randrange(len(data))
+        return data[:at] + bytes([data[at] ^ 0x40]) + data[at + 1 :]
+    return data[: len(data) // 2] or b"?"
