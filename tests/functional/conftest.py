@@ -2,6 +2,7 @@
 
     pytest tests/functional                                    starts a cluster of ours for the whole run
     pytest tests/functional --auth-url http://host:8080/auth/v1.0 --swift-users users.toml
+    pytest tests/functional --engine memory                    the tests that share the cluster, on the memory engine
 
 users.toml names who does what, each as `name = ["account:user", "key"]`: owner (of an account), member (of the same,
 without rights), stranger (owner of another account), reseller (administrator of all). Without it they are those below.
@@ -17,6 +18,7 @@ import pytest
 from tests.functional.api import Swift
 from tests.functional.pipelines import with_optional_filters
 from tests.support.cluster import Cluster
+from tests.support.memory_cluster import object_files, use_memory_engine
 
 USERS = {
     "owner": ("black:owner", "key-of-the-owner-0123456789", ".admin"),
@@ -30,6 +32,13 @@ def pytest_addoption(parser):
     group = parser.getgroup("swift", "the endpoint of tests/functional")
     group.addoption("--auth-url", default=None, help="where tokens are given; without it a cluster of ours is started")
     group.addoption("--swift-users", default=None, help="TOML file of users (tests/functional/conftest.py)")
+    group.addoption("--engine", choices=("files", "memory"), default="files", help="the storage engine of our cluster")
+
+
+def pytest_collection_modifyitems(config, items):
+    """Tests that start their own servers do not use --engine, so a run on the memory engine leaves them out."""
+    if config.getoption("--engine", default=None) == "memory":
+        items[:] = [item for item in items if "our_cluster" in item.fixturenames]
 
 
 @pytest.fixture(scope="package")
@@ -40,15 +49,23 @@ def our_cluster(request, tmp_path_factory):
         return
     # What several copies change is no matter of the API. Recorded conversations are played to a cluster that has them.
     folder = tmp_path_factory.mktemp("functional")
-    cluster = Cluster(folder / "cluster", nodes=1, replicas=1, policies=("gold:1", "silver:1"), reads_drives=True)
+    # The memory engine gets three, so that its replicators have peers.
+    is_in_memory = request.config.getoption("--engine", default=None) == "memory"
+    count = 3 if is_in_memory else 1
+    policies = (f"gold:{count}", f"silver:{count}")
+    cluster = Cluster(folder / "cluster", nodes=count, replicas=count, policies=policies, reads_drives=True)
     for name, key, group in USERS.values():
         cluster.add_user(name, key, *([group] if group else []))
     with_optional_filters(cluster)
     for kind in ("account", "container", "object"):
         # What the suite makes need not be compared again every half minute.
         cluster.configure(f"{kind}-replicator", "interval", 3600, kind=kind)
+    if is_in_memory:
+        use_memory_engine(cluster, interval_s=10)
+        cluster.wait_for_slow_nodes()
     with cluster:
         yield cluster
+    assert not (is_in_memory and object_files(cluster))
 
 
 @pytest.fixture(scope="package")
