@@ -4,7 +4,8 @@ One database replica is not newer or older than another: each can have rows that
 request to one primary, and as many others as complete a majority report a digest of their content
 (wire/consistency/times.py). If the digests match, the first primary's response is complete. Otherwise the others push
 their rows to it, as replication does, and the proxy sends the request again. The response then includes everything that
-was acknowledged before the read began. Concurrent changes may or may not be included.
+was acknowledged before the read began. Concurrent changes may or may not be included. If a replica fails
+during the repair, as one on a frozen or full drive does, the read continues without it and queries the next member.
 
 A stale primary may have lost what it acknowledged (consistency/sync_state.py), so it is treated as if it had not
 responded. The exception is that all members have responded, because all surviving data is then known.
@@ -36,6 +37,7 @@ class DatabaseQuorumRead:
         self.voters = InSyncReplicas(calls.seats)
         self._needed = calls.seats.majority
         self._first: BackendExchange | None = None
+        self._excluded: set[int] = set()
         self.winner: BackendExchange | None = None
         self.heads: dict[int, dict[str, str]] = {}
         self.status: int = HTTPStatus.SERVICE_UNAVAILABLE
@@ -48,9 +50,14 @@ class DatabaseQuorumRead:
         for _ in range(needed - 1):
             calls.ask_next(calls.how_new)
         try:
-            self._collect_responses()
-            if self._first is not None and not self.is_unknown and self._is_majority(self._counted()):
-                self._repair_and_respond(self._first)
+            for _ in calls.nodes:
+                self._collect_responses()
+                if self._first is None or self.is_unknown or not self._is_majority(self._counted()):
+                    return
+                failed = self._repair_and_respond(self._first)
+                if failed is None:
+                    return
+                self._exclude(failed)
         finally:
             if self._first is not None and self.winner is None:
                 calls.let_go(self._first)
@@ -90,6 +97,8 @@ class DatabaseQuorumRead:
         elif not calls.is_answered(exchange):
             self._digests.pop(primary, None)
             self.voters.lose(exchange.node)
+        elif primary in self._excluded:
+            calls.let_go(exchange)
         else:
             assert exchange.head is not None
             digest = DatabaseDigest.parse(exchange.head.headers.get(DIGEST))
@@ -106,7 +115,17 @@ class DatabaseQuorumRead:
         calls = self._calls
         return any(calls.ask(calls.nodes[primary], calls.request) for primary in self._digests)
 
-    def _repair_and_respond(self, first: BackendExchange) -> None:
+    def _exclude(self, primary: int) -> None:
+        """Stops counting a member, and discards the response that the failed attempt may have left."""
+        self._excluded.add(primary)
+        self._digests.pop(primary, None)
+        self.voters.lose(self._calls.nodes[primary])
+        if self._first is not None:
+            self._calls.let_go(self._first)
+            self._first = None
+
+    def _repair_and_respond(self, first: BackendExchange) -> int | None:
+        """Sets the result and returns None, or returns the member whose failure has prevented that."""
         calls, counted = self._calls, self._counted()
         queried = first.node.index or 0
         primary = queried if queried in counted else next(iter(counted))
@@ -115,18 +134,21 @@ class DatabaseQuorumRead:
         if others or primary != queried:
             calls.let_go(first)
             self._first = None
-            if not all(calls.spread(other, [primary]) for other in others):
-                return
+            for other in others:
+                repaired = calls.try_repair_push(calls.nodes[other], [primary])
+                if not repaired:
+                    return other if repaired is None else primary
             if not calls.ask(calls.nodes[primary], calls.request):
-                return
+                return primary
             while calls.active and self._first is None:
                 for exchange in calls.wait():
                     self._record(exchange)
             if self._first is None or (was_in_sync and primary not in self.voters.indexes):
-                return  # The replica has failed, or has just become stale.
+                return primary  # The replica has failed, or has just become stale.
             first = self._first
         assert first.head is not None
         self.status = first.head.status
         self.heads[self.status] = first.head.headers
         if self.status != HTTPStatus.NOT_FOUND:
             self.winner = first
+        return None

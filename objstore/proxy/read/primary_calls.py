@@ -158,6 +158,10 @@ class PrimaryCalls:
 
     def repair_push_from(self, holder: ReplicaLocation, lacking: Sequence[int]) -> list[int]:
         """Has any replica, even a handoff, push its data to these members. Returns those that now have the data."""
+        return self.try_repair_push(holder, lacking) or []
+
+    def try_repair_push(self, holder: ReplicaLocation, lacking: Sequence[int]) -> list[int] | None:
+        """Does what repair_push_from() does, but returns None if the pushing replica itself has failed."""
         ids = {self.nodes[primary].id: primary for primary in lacking}
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
         request = self.how_new._replace(method=SPREAD, headers=headers)
@@ -165,7 +169,7 @@ class PrimaryCalls:
         if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + self._times.answer_s):
             exchange.fail(PeerTimedOut(f"no response to {SPREAD}"))
         if not self.is_answered(exchange):
-            return []
+            return None
         assert exchange.head is not None
         repaired = [ids[each] for each in devices_in(exchange.head.headers.get(TO)) if each in ids]
         self.let_go(exchange)
