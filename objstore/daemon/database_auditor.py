@@ -26,6 +26,7 @@ from objstore.db.location import Location
 from objstore.db.maintenance.audit import DatabaseAuditResult, audit, miscount, recount, reindex
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.drive_health import DRIVES
 from objstore.storage.files.quarantine import quarantined
 
 READING_SHARE = 0.25
@@ -116,12 +117,14 @@ class DatabaseAuditor:
 
     def _inspect(self, path: str, location: Location) -> DatabaseAuditResult:
         green.sleep(self.pace.wait_s(green.monotonic()))
-        started = green.monotonic()
+        drive = DRIVES.find(location.device_path)
+        started, outages = green.monotonic(), drive.outages if drive else 0
         found = self.databases.threads.run(location.device_path, audit, path, location.datadir)
         # Time spent waiting for a hung drive is not load, so it must not lengthen the pause.
         self.databases.threads.check(location.device_path)
         ended = green.monotonic()
-        self.pace.charge(ended, ended - started)
+        if drive is None or drive.outages == outages:
+            self.pace.charge(ended, ended - started)
         return found
 
     def _check_stat(self, connection: sqlite3.Connection) -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from objstore.core.listing import Selection
+from objstore.daemon import database_auditor
 from objstore.daemon.database_auditor import DatabaseAuditor
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassReport, PassScope
@@ -14,6 +15,7 @@ from objstore.db.maintenance.audit import audit
 from objstore.db.merge import ContainerRow
 from objstore.runtime import green
 from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.drive_health import DRIVES
 from tests.support.damage import damage, emptied, zeroed
 from tests.support.databases import LOGGER, make_account, make_container, row, time_of
 
@@ -147,6 +149,19 @@ def test_an_audit_changes_no_byte(tmp_path):
     before = path.read_bytes()
     assert not audit(str(path), "containers").damage
     assert path.read_bytes() == before
+
+
+def test_a_read_that_spans_an_outage_of_the_drive_is_not_followed_by_a_rest(tmp_path, monkeypatch):
+    def interrupted(*args):
+        DRIVES.find(broker.database.location.device_path).outages += 1
+        return audit(*args)
+
+    pace, broker = Pacer(1e-6), full_container(tmp_path)
+    the_pass = DatabaseAuditor("x", broker.database.shared, Devices(tmp_path, False), LOGGER, pace)
+    monkeypatch.setattr(database_auditor, "audit", interrupted)
+    (job,) = the_pass.jobs(EVERYTHING)
+    assert the_pass.run(job) == {"passed": 1}
+    assert pace.wait_s(green.monotonic()) == 0
 
 
 def test_reading_is_followed_by_a_rest(tmp_path):
