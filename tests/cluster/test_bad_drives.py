@@ -177,7 +177,7 @@ def test_status_names_a_hung_drive_before_any_request_has_met_it(faulty):
     machine, drive = faulty
     drive.fail("hang")
     try:
-        assert [text for text in problems(status(machine)) if text.startswith(f"{machine.name} {BAD}: ")]
+        assert [text for text in problems(status(machine)) if f"drive {machine.name}/{BAD} " in text]
     finally:
         drive.heal()
 
