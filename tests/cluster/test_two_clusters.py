@@ -187,6 +187,7 @@ def test_nodes_of_the_previous_release_and_of_this_one_form_quorums_together(tmp
     with Machines(tmp_path) as machines:
         old, new = machines.add(program=previous_release), machines.add()
         machines.wait_for_rings()
+        old.reload()  # Its servers would otherwise use the ring from before the join for up to 15 s.
         new.configure_cluster("swift-constraints", "max_meta_count", 91)
         for number, (writer, reader) in enumerate([(old, new), (new, old)] * 6):
             until(lambda: writer.request("PUT", "/c")[0] in (201, 202), "the container exists", 240, 1)  # noqa: B023
