@@ -1,1 +1,1 @@
-"""Layer 5: the account server and the account daemons."""
+"""Layer 6: the account server and the account daemons."""

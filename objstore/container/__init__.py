@@ -1,1 +1,1 @@
-"""Layer 5: the container server and the container daemons."""
+"""Layer 6: the container server and the container daemons."""

@@ -1,1 +1,1 @@
-"""Layer 3: the code that the account server and the container server share."""
+"""Layer 4: the code that the account server and the container server share."""
