@@ -212,7 +212,7 @@ class Faults:
         """Writes go to the victim and to handoffs; then the victim loses its objects, and only handoffs have them.
 
         Its databases and waiting rows stay: where the only two who knew of a row were this disk's object server and its
-        container, a listing cannot be whole again (doc/architecture.md, How it is tested)."""
+        container, a listing cannot be whole again (doc/known-limits.md)."""
         nodes = [node for node in self._world.nodes if node is not self.victim]
         away = self._chance.sample(nodes, 2)
         pairs = [pair for node in away for pair in self.all_about(node.name)]
