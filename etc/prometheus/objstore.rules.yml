@@ -1,9 +1,10 @@
-# Alerts of an objstore cluster for Prometheus: rule_files: [objstore.rules.yml]. The jobs are those that
-# `objstore metrics` prints. critical: somebody has to get up; warning: somebody should look; page: what helps.
+# Prometheus alerts for an objstore cluster. Load them with rule_files: [objstore.rules.yml]. The job names are those
+# that `objstore metrics` prints. A critical alert needs immediate action, and a warning needs investigation. The
+# annotation `page` names the relevant page of the manual.
 groups:
   - name: objstore
     rules:
-      # A drive is told by each server of its node: one alert for all of them.
+      # Every server of a node reports the same drives. These rules merge the reports, so that a drive alerts once.
       - record: host_device:objstore_drive_mounted:min
         expr: min by (host, device) (label_replace(objstore_drive_mounted, "host", "$1", "instance", "(.*):[0-9]+"))
       - record: host_device:objstore_drive_used:ratio
@@ -18,10 +19,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} at {{ $labels.instance }} does not answer Prometheus"
+          summary: "{{ $labels.job }} at {{ $labels.instance }} cannot be scraped"
           description: >-
-            It is down, or its port is closed; or Prometheus lacks the token of a proxy (401), or stands not in the
-            admit_hosts of a storage server.
+            The server is down, or its port is blocked. Prometheus may also lack a proxy's token (401), or be missing
+            from a storage server's admit_hosts.
           page: doc/operations/start-and-stop.md
       - alert: ObjstoreErrors
         expr: >-
@@ -30,8 +31,8 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests of clients fail"
-          description: Servers or drives are missing, or full. `objstore status` has the reasons.
+          summary: "{{ $value | humanizePercentage }} of client requests are failing"
+          description: Servers are down, or drives are missing or full. Run `objstore status` for details.
           page: doc/operations/health.md
       - alert: ObjstoreSlow
         expr: >-
@@ -40,8 +41,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "One in twenty reads waits for {{ $value | humanizeDuration }} or longer until it begins"
-          description: Look for a drive that stalls, a node that is frozen, and at what replication is doing.
+          summary: "The p95 time to first byte of reads is {{ $value | humanizeDuration }}"
+          description: Check for a stalled drive, a frozen node or heavy replication traffic.
           page: doc/operations/replication.md
 
       - alert: ObjstoreDriveMissing
@@ -49,22 +50,22 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.device }} of {{ $labels.host }} is not mounted, or does not answer"
-          description: Its copies are served by other drives. Bring it back, or replace it.
+          summary: "{{ $labels.device }} on {{ $labels.host }} is unmounted or unresponsive"
+          description: Other replicas are serving its data. Restore or replace the drive.
           page: doc/operations/drives.md
       - alert: ObjstoreDriveStalls
         expr: time() - objstore_node_seen_timestamp_seconds > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A drive of {{ $labels.instance }} has not answered for {{ $value | humanizeDuration }}"
-          description: The numbers of its node are as old as that. The kernel's log says which drive it is.
+          summary: "A drive on {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}"
+          description: The node's metrics have not been updated since then. The kernel log names the drive.
           page: doc/operations/drives.md
       - alert: ObjstoreDriveErrors
         expr: host_device:objstore_drive_errors:max > 0
         labels: {severity: warning}
         annotations:
-          summary: "The kernel has logged {{ $value }} errors of {{ $labels.device }} of {{ $labels.host }}"
+          summary: "The kernel has logged {{ $value }} errors for {{ $labels.device }} on {{ $labels.host }}"
           description: Drain the drive and replace it.
           page: doc/operations/drives.md
       - alert: ObjstoreDriveNearlyFull
@@ -72,15 +73,15 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.device }} of {{ $labels.host }} is {{ $value | humanizePercentage }} full"
-          description: Add drives before it reaches 99 %, where uploads are refused.
+          summary: "{{ $labels.device }} on {{ $labels.host }} is {{ $value | humanizePercentage }} full"
+          description: Add drives before this one is 99% full and refuses uploads.
           page: doc/operations/drives.md
       - alert: ObjstoreDriveFull
         expr: host_device:objstore_drive_used:ratio >= 0.99
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.device }} of {{ $labels.host }} is full: it refuses uploads"
-          description: Add drives, or delete what nobody needs.
+          summary: "{{ $labels.device }} on {{ $labels.host }} is full and refuses uploads"
+          description: Add drives, or delete unneeded data.
           page: doc/operations/drives.md
 
       - alert: ObjstoreReplicationLate
@@ -88,37 +89,39 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.kind }} replication is {{ $value | humanizeDuration }} late"
-          description: No whole pass has ended for so long, and lost copies are not replaced. After 7 days deleted objects may come back.
+          description: >-
+            No pass has finished in that time, so lost replicas are not being restored. After 7 days, deleted objects
+            may reappear.
           page: doc/operations/replication.md
       - alert: ObjstoreReplicationStandsStill
         expr: time() - objstore_replication_timestamp_seconds > 5 * 86400
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.kind }} replication is {{ $value | humanizeDuration }} late"
-          description: After 7 days deletions are forgotten, and deleted objects may come back.
+          description: Tombstones are reclaimed after 7 days, and deleted objects may then reappear.
           page: doc/operations/replication.md
       - alert: ObjstoreRowsWait
         expr: objstore_async_pendings > 10000 or time() - objstore_async_pending_oldest_timestamp_seconds > 3600
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot deliver rows: listings lack objects, or show deleted ones"
+          summary: "{{ $labels.instance }} cannot deliver container updates, so listings are out of date"
           description: A container server is down or slow.
           page: doc/operations/health.md
       - alert: ObjstoreQuarantine
         expr: delta(objstore_quarantined_items[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has put {{ $labels.kind }} items into quarantine since yesterday"
-          description: They are mended from other copies. Several of one drive, and it should be replaced.
+          summary: "{{ $labels.instance }} has quarantined {{ $labels.kind }} items in the last 24 hours"
+          description: Replication restores the items. If several are on one drive, replace that drive.
           page: doc/operations/audit-and-expiry.md
       - alert: ObjstoreDaemonFails
         expr: objstore_daemon_pass_failures > 0
         for: 6h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.daemon }} of {{ $labels.instance }} has failed at something in every pass for hours"
-          description: Its log has each failure.
+          summary: "{{ $labels.daemon }} on {{ $labels.instance }} has had failures in every pass for 6 hours"
+          description: The daemon's log describes each failure.
           page: doc/operations/health.md
 
       - alert: ObjstoreRingsDiffer
@@ -127,12 +130,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Servers have different versions of {{ $labels.ring }}.ring.gz"
-          description: Some look for objects where others do not put them. Copy the newest ring to all.
+          description: The servers disagree about where data is stored. Copy the newest ring to all nodes.
           page: doc/operations/grow.md
       - alert: ObjstoreCertificateEnds
         expr: objstore_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: Renew cert_file, then have the server read it by SIGHUP.
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: Renew cert_file, and then send SIGHUP to the server.
           page: doc/operations/gateways.md
