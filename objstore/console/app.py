@@ -15,6 +15,7 @@ import json
 import logging
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from typing import cast
 
 from objstore import __version__
 from objstore.admin.remote.errors import refusal_to_json
@@ -34,13 +35,14 @@ from objstore.console.endpoint import Endpoint
 from objstore.console.keystone_login import KeystoneLogin
 from objstore.console.page_files import PageFiles
 from objstore.console.settings import ConsoleSettings
-from objstore.core.errors import BodyTooLarge, DomainError
+from objstore.core.errors import DomainError
 from objstore.core.names import text_of
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import management
 from objstore.http.wsgi.environ import Environ, StartResponse
 from objstore.http.wsgi.errors import status_of
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import JSON, Response
+from objstore.http.wsgi.management import read_body, request_of, response_of
+from objstore.http.wsgi.response import JSON
 from objstore.middleware.signed.tempurl_signature import signed_query
 from objstore.runtime.green import ThreadPool, monotonic
 
@@ -49,7 +51,7 @@ _PATH_MAX = 4096
 _KEY_MAX = 1024
 _THREADS = 4
 """Maximum number of concurrent administrative requests, which may wait for drives and other nodes."""
-_SECURITY_HEADERS = {"x-content-type-options": "nosniff", "referrer-policy": "no-referrer"}
+_SECURITY_HEADERS = {"X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer"}
 _log = logging.getLogger("objstore.console")
 
 
@@ -76,17 +78,17 @@ class ConsoleApp:
         self._pace = MoveRateEstimator(monotonic)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        request = Request(environ)
+        request = request_of(environ)
         try:
             response = self._respond(request)
         except Exception as error:  # The request boundary.
             response = _error(error, request)
-        response.headers |= _SECURITY_HEADERS
-        return response(environ, start_response)
+        response.headers.update(_SECURITY_HEADERS)
+        return cast(Iterable[bytes], response(environ, start_response))  # WebOb has no type annotations.
 
-    def _respond(self, request: Request) -> Response:
+    def _respond(self, request: management.Request) -> management.Response:
         method = "GET" if request.method == "HEAD" else request.method
-        path, name = _route(request.path)
+        path, name = _route(request.path_info)
         if (method, path) in ROUTES:
             return ROUTES[method, path](self, request)
         if (method, path) in ADMINISTRATION:
@@ -100,32 +102,34 @@ class ConsoleApp:
             return _error_response(HTTPStatus.NOT_FOUND, "page not found")
         if method not in allowed:
             refusal = _error_response(HTTPStatus.METHOD_NOT_ALLOWED, f"expected {', '.join(allowed)}")
-            refusal.headers["allow"] = ", ".join(allowed)
+            refusal.allow = allowed
             return refusal
         return self._pages.respond(request, self._storage_url(request))
 
-    def _storage_url(self, request: Request) -> str:
-        return self._endpoint.url_for_host(request.header("host", "") or "")
+    def _storage_url(self, request: management.Request) -> str:
+        return self._endpoint.url_for_host(request.headers.get("Host", ""))
 
-    def storage(self, request: Request) -> Response:
+    def storage(self, request: management.Request) -> management.Response:
         logins = [*(["key"] if self._callers.have_keys else []), *(["keystone"] if self._keystone is not None else [])]
         return _json({"endpoint": self._storage_url(request), "version": __version__, "logins": logins})
 
-    def log_in(self, request: Request) -> Response:
+    def log_in(self, request: management.Request) -> management.Response:
         if self._keystone is None:
             return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
         try:
-            return _json(self._keystone.log_in(Fields.parse(_body(request), "body")))
+            return _json(self._keystone.log_in(Fields.parse(read_body(request, _BODY_MAX), "body")))
         except ConsoleRefused as error:
             return _error_response(error.status, str(error))
 
-    def link(self, request: Request) -> Response:
+    def link(self, request: management.Request) -> management.Response:
         """Signs a temporary URL. Browsers offer HMAC only to pages that are served over HTTPS or from localhost."""
-        fields = Fields.parse(_body(request), "body")
+        fields = Fields.parse(read_body(request, _BODY_MAX), "body")
         path, key = fields.long_text("path", _PATH_MAX), fields.text("key", _KEY_MAX)
         return _json({"query": signed_query("GET", path, fields.number("expires", 1), key, "sha256")})
 
-    def _administer(self, request: Request, handler: Callable[[AdminRequest], object], name: str) -> Response:
+    def _administer(
+        self, request: management.Request, handler: Callable[[AdminRequest], object], name: str
+    ) -> management.Response:
         caller = self._callers.who(request.environ)
         if caller.status != HTTPStatus.OK:
             return _error_response(caller.status, "expected a valid token in X-Auth-Token")
@@ -138,7 +142,7 @@ class ConsoleApp:
                 HTTPStatus.NOT_FOUND,
                 "administration is disabled, because cluster_directory is not set in this console's file",
             )
-        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, _body(request))
+        admin_request = AdminRequest(self._directory, caller.name, self._pace, name, read_body(request, _BODY_MAX))
         try:
             # Run in a native thread, because drives and other nodes may stall.
             return _json(self._threads.run(handler, admin_request))
@@ -148,7 +152,7 @@ class ConsoleApp:
             return _json(refusal_to_json(error), status_of(error) or HTTPStatus.CONFLICT)
 
 
-ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, Request], Response]] = {
+ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, management.Request], management.Response]] = {
     ("GET", "/api/v1/storage"): ConsoleApp.storage,
     ("POST", "/api/v1/logins"): ConsoleApp.log_in,
     ("POST", "/api/v1/links"): ConsoleApp.link,
@@ -188,27 +192,19 @@ def _route(wsgi_path: str) -> tuple[str, str]:
     return wsgi_path, ""
 
 
-def _json(value: object, status: int = HTTPStatus.OK) -> Response:
-    return Response(status, {"content-type": JSON, "cache-control": "no-store"}, json.dumps(value).encode())
+def _json(value: object, status: int = HTTPStatus.OK) -> management.Response:
+    return response_of(status, {"Content-Type": JSON, "Cache-Control": "no-store"}, json.dumps(value).encode())
 
 
-def _error_response(status: int, text: str) -> Response:
+def _error_response(status: int, text: str) -> management.Response:
     return _json({"error": text}, status)
 
 
-def _body(request: Request) -> bytes:
-    """Reads the request body. Raises BodyTooLarge as soon as it exceeds the limit."""
-    body = request.body.read(_BODY_MAX + 1)
-    if len(body) > _BODY_MAX:
-        raise BodyTooLarge(_BODY_MAX)
-    return body
-
-
-def _error(error: Exception, request: Request) -> Response:
+def _error(error: Exception, request: management.Request) -> management.Response:
     status = status_of(error)
     if status is not None:
         return _error_response(status, str(error))
-    _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
+    _log.exception("method=%s path=%r: unexpected error", request.method, request.path_info)
     return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; see the console's log")
 
 

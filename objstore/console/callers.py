@@ -6,7 +6,6 @@ therefore work as they do in the proxy, and a user who is removed loses access t
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
 from objstore.authz.identity import IDENTITY, Identity
@@ -14,7 +13,8 @@ from objstore.config.inifile import IniFile
 from objstore.config.loader import load_filters
 from objstore.config.report import pipeline
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, WSGIApp
+from objstore.http.wsgi.management import request_of, response_of
 from objstore.middleware.pipeline import canonical
 
 _FILTERS = ("memcache", "authtoken", "keystoneauth", "ldapauth", "tempauth")
@@ -43,21 +43,16 @@ class ConsoleAuthenticator:
         """Loads the filters from the proxy's file. Raises ConfigError."""
         names = [name for name in pipeline(proxy)[:-1] if canonical(name) in _FILTERS]
         self.have_keys = not _WITH_KEYS.isdisjoint(map(canonical, names))
-        self._pipeline: WSGIApp = load_filters(proxy, names, _passed)
+        # A plain 200 takes the place of the proxy. A request that reaches it was not refused by any filter.
+        self._pipeline: WSGIApp = load_filters(proxy, names, response_of(HTTPStatus.OK, {}))
 
     def who(self, environ: Environ) -> ConsoleUser:
         """Authenticates a request to the console without modifying its environ."""
         subrequest = {key: environ[key] for key in _OF_THE_REQUEST if key in environ}
         subrequest |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": ""}
-        statuses: list[int] = []
-
-        def start_response(status: str, *_: object) -> None:
-            statuses[:] = [int(status.split()[0])]
-
-        for _ in self._pipeline(subrequest, start_response):
-            pass
-        if statuses != [HTTPStatus.OK]:
-            return ConsoleUser(statuses[0])
+        status = request_of(subrequest).get_response(self._pipeline).status_code
+        if status != HTTPStatus.OK:
+            return ConsoleUser(status)
         name = _name(subrequest)
         return ConsoleUser(HTTPStatus.OK if name else HTTPStatus.UNAUTHORIZED, bool(subrequest.get(RESELLER)), name)
 
@@ -70,9 +65,3 @@ def _name(environ: Environ) -> str:
     # tempauth lists all groups. Account names have no colon, so the first group with one is account:user.
     groups = (environ.get(REMOTE_USER) or "").split(",")
     return next((group for group in groups if ":" in group), groups[0])
-
-
-def _passed(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-    """Takes the place of the proxy. A request that reaches it was not refused by any filter."""
-    start_response("200 OK", [])
-    return ()

@@ -17,8 +17,8 @@ from importlib import resources
 
 from objstore.core.http.conditional import Conditions, PreconditionResult
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response
+from objstore.http.wsgi import management
+from objstore.http.wsgi.management import response_of
 
 _FRONT, _FRONT_FILE = "/", "index.html"
 _NAMED = re.compile(r'\b(href|src)="([a-z_]+\.[a-z]+)"')
@@ -58,26 +58,27 @@ class PageFiles:
     def __iter__(self) -> Iterator[str]:
         return iter(self._files)
 
-    def respond(self, request: Request, storage: str) -> Response:
+    def respond(self, request: management.Request, storage: str) -> management.Response:
         """Responds to a GET or HEAD of an existing path. `storage` is the address of the Swift API that the pages
         use."""
-        file = self._files[request.path]
+        file = self._files[request.path_info]
         headers = {
-            "content-type": file.content_type,
-            "cache-control": file.cache_control,
+            "Content-Type": file.content_type,
+            "Cache-Control": file.cache_control,
             # The ETag is weak, because it is the same with and without compression.
-            "etag": f'W/"{file.etag}"',
-            "vary": "accept-encoding",
-            "content-security-policy": _POLICY.format(storage=storage),
-            "cross-origin-opener-policy": "same-origin",
-            "cross-origin-resource-policy": "same-origin",
+            "Etag": f'W/"{file.etag}"',
+            "Vary": "accept-encoding",
+            "Content-Security-Policy": _POLICY.format(storage=storage),
+            "Cross-Origin-Opener-Policy": "same-origin",
+            "Cross-Origin-Resource-Policy": "same-origin",
         }
-        conditions = Conditions.of(request.header)
+        conditions = Conditions.of(request.headers.get)
         if conditions is not None and conditions.verdict(file.etag, None) is PreconditionResult.NOT_MODIFIED:
-            return Response(HTTPStatus.NOT_MODIFIED, headers)
-        if _accepts_gzip(request.header("accept-encoding", "") or ""):
-            return Response(HTTPStatus.OK, {**headers, "content-encoding": "gzip"}, file.packed)
-        return Response(HTTPStatus.OK, headers, file.data)
+            return response_of(HTTPStatus.NOT_MODIFIED, headers)
+        # acceptable_offers() would also choose gzip if the header is absent or invalid.
+        if any(coding.lower() == "gzip" and quality for coding, quality in request.accept_encoding.parsed or ()):
+            return response_of(HTTPStatus.OK, {**headers, "Content-Encoding": "gzip"}, file.packed)
+        return response_of(HTTPStatus.OK, headers, file.data)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,9 +93,3 @@ class _PageFile:
     def of(cls, name: str, data: bytes, cache_control: str) -> _PageFile:
         content_type = _TYPES[name.rpartition(".")[2]]
         return cls(content_type, cache_control, hashlib.sha256(data).hexdigest()[:32], data, gzip.compress(data))
-
-
-def _accepts_gzip(accepted: str) -> bool:
-    """Returns whether the value of an Accept-Encoding header allows gzip."""
-    qualities = dict(each.lower().replace(" ", "").partition(";q=")[::2] for each in accepted.split(","))
-    return "gzip" in qualities and (qualities["gzip"] or "1").strip("0.") != ""

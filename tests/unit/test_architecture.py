@@ -29,6 +29,7 @@ LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in 
 FENCED = {
     "eventlet": "runtime/green.py",
     "greenlet": "runtime/green.py",
+    "webob": "http/wsgi/management.py",
     "xattr": "runtime/disk/fs.py",
     "netifaces": "runtime/net/interfaces.py",
     "setproctitle": "runtime/process/current.py",

@@ -1,5 +1,5 @@
 """What others bring along works on us: filters written with WebOb in an operator's pipeline, and the xattr library on
-our disks. Both are requirements for that reason; our own request path uses neither (doc/decisions/0009)."""
+our disks. Our own request path uses neither (doc/decisions/0009)."""
 
 from __future__ import annotations
 

@@ -14,6 +14,7 @@ import json
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from typing import cast
 
 from objstore.cluster.agent.admission import TooManyGuesses
 from objstore.cluster.agent.service import Agent
@@ -25,12 +26,13 @@ from objstore.cluster.state.ring_pack import BYTES_MAX
 from objstore.cluster.trust.signature import NotSigned, UnknownKey, is_digest_of
 from objstore.cluster.trust.token_store import TokenRefused
 from objstore.config.errors import ConfigError
-from objstore.core.errors import BadRequest, BodyTooLarge, DomainError
+from objstore.core.errors import BadRequest, DomainError
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import management
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, StartResponse
 from objstore.http.wsgi.errors import status_of
-from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import JSON, TEXT, Response
+from objstore.http.wsgi.management import read_body, request_of, response_of
+from objstore.http.wsgi.response import JSON, TEXT
 
 _SMALL = 4096
 _MEMBERS = 1 << 20
@@ -94,53 +96,42 @@ class AgentApp:
         self._in_thread = in_thread
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        request = Request(environ)
+        request = request_of(environ)
         try:
             response = self._respond(request, (request.method, environ[RAW_TARGET]))
         except Exception as error:  # The request boundary.
             response = _error(error, request)
-        return response(environ, start_response)
+        return cast(Iterable[bytes], response(environ, start_response))  # WebOb has no type annotations.
 
-    def _respond(self, request: Request, route_key: tuple[str, str]) -> Response:
+    def _respond(self, request: management.Request, route_key: tuple[str, str]) -> management.Response:
         if route_key == _HEALTH:
-            return Response(HTTPStatus.OK, {"content-type": TEXT}, b"OK")
+            return response_of(HTTPStatus.OK, {"Content-Type": TEXT}, b"OK")
         if route_key == _JOIN:
-            body, address = _body(request, _SMALL), str(request.environ.get("REMOTE_ADDR", ""))
-            return Response(
-                HTTPStatus.OK, {"content-type": JSON}, self._in_thread(lambda: self._agent.join(body, address))
+            body, address = read_body(request, _SMALL), request.remote_addr or ""
+            return response_of(
+                HTTPStatus.OK, {"Content-Type": JSON}, self._in_thread(lambda: self._agent.join(body, address))
             )
-        _, digest = self._agent.verifier.sender(*route_key, dict(request.headers()))
+        _, digest = self._agent.verifier.sender(*route_key, request.headers)
         route = ROUTES.get(route_key)
         if route is None:
             return _error_response(
                 HTTPStatus.NOT_FOUND, "this agent does not support the request; it may be running an older release"
             )
-        body = _body(request, route.body_max)
+        body = read_body(request, route.body_max)
         if not is_digest_of(digest, body):
             raise NotSigned("the body does not match the signed digest")
         result = self._in_thread(lambda: route.call(self._agent, body))
-        return Response(HTTPStatus.OK, {"content-type": route.content_type}, result)
+        return response_of(HTTPStatus.OK, {"Content-Type": route.content_type}, result)
 
 
-def _body(request: Request, limit: int) -> bytes:
-    """Reads the request body. Raises BodyTooLarge as soon as it exceeds the limit."""
-    length = request.content_length
-    if length is not None and length > limit:
-        raise BodyTooLarge(limit)
-    body = request.body.read(limit + 1)
-    if len(body) > limit:
-        raise BodyTooLarge(limit)
-    return body
-
-
-def _error(error: Exception, request: Request) -> Response:
+def _error(error: Exception, request: management.Request) -> management.Response:
     if isinstance(error, VersionConflict | ChangeRefused | ForeignRing):
-        return Response(HTTPStatus.CONFLICT, {"content-type": JSON}, encode_refusal(error))
+        return response_of(HTTPStatus.CONFLICT, {"Content-Type": JSON}, encode_refusal(error))
     status = _STATUS.get(type(error))
     if status is not None or isinstance(error, BadRequest):
         return _error_response(status or HTTPStatus.BAD_REQUEST, str(error))
     if isinstance(error, OSError):
-        _log.error("method=%s path=%r: %s", request.method, request.path, error)
+        _log.error("method=%s path=%r: %s", request.method, request.path_info, error)
         return _error_response(
             HTTPStatus.INSUFFICIENT_STORAGE, f"the agent cannot access its files: {error.strerror or error}"
         )
@@ -150,7 +141,7 @@ def _error(error: Exception, request: Request) -> Response:
         )
     if isinstance(error, DomainError):
         return _error_response(status_of(error) or HTTPStatus.CONFLICT, str(error))
-    _log.exception("method=%s path=%r: unexpected error", request.method, request.path)
+    _log.exception("method=%s path=%r: unexpected error", request.method, request.path_info)
     return _error_response(HTTPStatus.INTERNAL_SERVER_ERROR, "internal error; see the agent's log")
 
 
@@ -163,7 +154,7 @@ _STATUS: dict[type[Exception], int] = {
 }
 
 
-def _error_response(status: int, text: str) -> Response:
+def _error_response(status: int, text: str) -> management.Response:
     """Returns an error response whose text is one printable line."""
     line = "".join(character if character.isprintable() else " " for character in text)[:4000]
-    return Response(status, {"content-type": JSON}, json.dumps({"error": line}).encode())
+    return response_of(status, {"Content-Type": JSON}, json.dumps({"error": line}).encode())
