@@ -30,7 +30,7 @@ FENCED = {
     "eventlet": "runtime/green.py",
     "greenlet": "runtime/green.py",
     "webob": "http/wsgi/management.py",
-    "xattr": "runtime/disk/fs.py",
+    "xattr": "cli/doctor/drives.py",
     "netifaces": "runtime/net/interfaces.py",
     "setproctitle": "runtime/process/current.py",
     "google_crc32c": "runtime/checksum.py",

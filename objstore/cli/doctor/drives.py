@@ -13,6 +13,8 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+import xattr
+
 from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cluster.local.identity import drive_paths, drive_problem, inspecting_guards
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
@@ -102,7 +104,7 @@ def _write_test(path: Path, fs: Fs) -> Iterator[DoctorFinding]:
     fd, name = fs.open_temporary(str(path), prefix=".doctor.")
     try:
         try:
-            fs.set_attributes(fd, {"objstore.check": b"1"})
+            xattr.setxattr(fd, "user.objstore.check", b"1")
         except OSError as error:
             if error.errno not in (errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM, errno.EINVAL):
                 raise

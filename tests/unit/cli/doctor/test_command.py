@@ -201,19 +201,22 @@ def test_a_disk_that_is_not_mounted_is_found(tmp_path):
     assert [each.what for each in check_drive(tmp_path, True)] == ["disks"]
 
 
-class NoAttributes(Fs):
-    def set_attributes(self, target, attributes):
-        raise OSError(errno.EOPNOTSUPP, "not supported")
-
-
 class Broken(Fs):
     def sync(self, fd):
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
 
-@pytest.mark.parametrize(("fs", "what"), [(NoAttributes(), "xattrs"), (Broken(), "disks")])
-def test_a_disk_that_cannot_do_what_is_needed_is_found_and_left_clean(tmp_path, fs, what):
-    assert of_a_disk(tmp_path, fs=fs) == [what]
+def test_a_drive_without_extended_attributes_is_found_and_left_clean(tmp_path, monkeypatch):
+    def unsupported(*_):
+        raise OSError(errno.EOPNOTSUPP, "not supported")
+
+    monkeypatch.setattr("xattr.setxattr", unsupported)
+    assert of_a_disk(tmp_path) == ["xattrs"]
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_drive_that_cannot_sync_is_found_and_left_clean(tmp_path):
+    assert of_a_disk(tmp_path, fs=Broken()) == ["disks"]
     assert not list(tmp_path.iterdir())
 
 
