@@ -29,7 +29,8 @@ LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in 
 FENCED = {
     "eventlet": "runtime/green.py",
     "greenlet": "runtime/green.py",
-    "xattr": "runtime/disk/fs.py",
+    "webob": "http/wsgi/management.py",
+    "xattr": "cli/doctor/drives.py",
     "netifaces": "runtime/net/interfaces.py",
     "setproctitle": "runtime/process/current.py",
     "google_crc32c": "runtime/checksum.py",
