@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain, repeat
 
@@ -10,15 +10,40 @@ from objstore.core.errors import BodyTooLarge
 
 EXCEEDED = "Upload exceeds quota."
 """The start of every quota error. Swift's clients recognize this sentence."""
+CONTAINER_QUOTA = "container's quota"
 _DIGITS_MAX = 18
 
 
-class QuotaExceeded(BodyTooLarge):
-    """A body of unknown length has exceeded the remaining quota. `reason` comes from QuotaAllowance.refusal()."""
+@dataclass(frozen=True, slots=True)
+class QuotaBreach:
+    """A quota that an upload would exceed.
 
-    def __init__(self, limit_bytes: int, reason: str) -> None:
+    name: The quota's name in messages, such as CONTAINER_QUOTA.
+    unit: "byte" or "object".
+    """
+
+    name: str
+    unit: str
+    limit: int
+    used: int
+
+
+class QuotaExceeded(BodyTooLarge):
+    """An upload does not fit into the remaining quota. QuotaAllowance.exceeded_by() creates it."""
+
+    def __init__(self, limit_bytes: int, reason: str, breaches: Sequence[QuotaBreach] = ()) -> None:
         super().__init__(limit_bytes)
         self.args = (reason,)
+        self.breaches = breaches
+
+
+def quota_message(breaches: Iterable[QuotaBreach]) -> str:
+    """Returns the message for an upload that does not fit. It names each exceeded quota and its usage."""
+    sentences = [
+        f"The {each.name} is {each.limit} {each.unit}{'' if each.limit == 1 else 's'}, with {each.used} in use."
+        for each in breaches
+    ]
+    return " ".join([EXCEEDED, *sentences])
 
 
 def is_settable(text: str) -> bool:
@@ -76,16 +101,20 @@ class QuotaAllowance:
         return (size_bytes is None or usage.size_bytes <= size_bytes) and (count is None or usage.count <= count)
 
     def refusal(self, usage: QuotaUsage) -> str:
-        """Returns the message for an upload that does not fit. It names each exceeded quota and its usage."""
-        sentences = [EXCEEDED]
+        """Returns the message of exceeded_by()."""
+        return str(self.exceeded_by(usage))
+
+    def exceeded_by(self, usage: QuotaUsage) -> QuotaExceeded:
+        """Returns the error for an upload that does not fit."""
+        breaches = []
         for unit, quotas, needed, freed in (
             ("byte", self.of_bytes, usage.size_bytes, self.freed.size_bytes),
             ("object", self.of_count, usage.count, self.freed.count),
         ):
             for (limit, used), name in zip(quotas, chain(self.names, repeat("quota")), strict=False):
                 if limit is not None and needed > limit - max(0, used - freed):
-                    sentences.append(f"The {name} is {limit} {unit}{'' if limit == 1 else 's'}, with {used} in use.")
-        return " ".join(sentences)
+                    breaches.append(QuotaBreach(name, unit, limit, used))
+        return QuotaExceeded(max(0, self.size_bytes or 0), quota_message(breaches), breaches)
 
     def after(self, freed: QuotaUsage) -> QuotaAllowance:
         return replace(self, freed=freed)

@@ -21,7 +21,7 @@ from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import bad_request, page
 from objstore.http.wsgi.subrequest import SubResponse, call
 
 _JSON = "application/json"
@@ -56,7 +56,7 @@ class ListingFormats:
             return page(HTTPStatus.BAD_REQUEST, error.reason)(environ, start_response)
         except UnicodeError:
             # Swift returns this particular error as plain text.
-            refusal = Response(HTTPStatus.BAD_REQUEST, {"content-type": _TEXT}, b'"format" parameter not valid UTF-8')
+            refusal = bad_request('"format" parameter not valid UTF-8')
             return refusal(environ, start_response)
         if media_type is None:
             return page(HTTPStatus.NOT_ACCEPTABLE, f"Listings are available as {', '.join(_OFFERED)}")(

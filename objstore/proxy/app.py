@@ -43,7 +43,7 @@ from objstore.http.wsgi.environ import (
     client_path_of,
 )
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, page
+from objstore.http.wsgi.response import HTML, Response, explained, page
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
@@ -70,7 +70,6 @@ from objstore.runtime.shared_memory import generations
 from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY
 
 Handler = Callable[[Request, ClientPath], Response]
-_CONSTRAINT = "text/plain"
 _EVENTUAL = "objstore.unpromised"
 """The environ key of a set that a client's request shares with its subrequests. It receives the X-Objstore-Consistency
 header once a response is only eventually consistent. The key is absent if all policies are strong."""
@@ -201,9 +200,9 @@ class ProxyApp:
         try:
             return self._respond(request)
         except BadRequest as error:
-            return _constraint(HTTPStatus.BAD_REQUEST, error.reason)
+            return explained(HTTPStatus.BAD_REQUEST, error)
         except BodyTooLarge as error:
-            return _constraint(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, str(error))
+            return explained(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error)
         except ClientDisconnected:
             return page(CLIENT_CLOSED_REQUEST)
         except ClientTooSlow:
@@ -283,10 +282,6 @@ def _with_consistency_header(environ: Environ, start_response: StartResponse) ->
         return start_response(status, [*headers, *added], *exc_info)
 
     return start
-
-
-def _constraint(status: int, reason: str) -> Response:
-    return Response(status, {"content-type": _CONSTRAINT}, reason.encode("utf-8", "surrogateescape"))
 
 
 def make_services(

@@ -13,20 +13,21 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Protocol
 
 from objstore.authz.s3_acl import owner_of
-from objstore.core.errors import BadRequest, BodyTooLarge
+from objstore.core.errors import BadRequest, BodyTooLarge, DomainError
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
-from objstore.core.quota import EXCEEDED
+from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, InfoService, WSGIApp
 from objstore.http.wsgi.response import Response
-from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
+from objstore.http.wsgi.subrequest import SubResponse, call_with_errors, child_environ
 from objstore.s3.actions import s3_request
 from objstore.s3.auth.authentication import VerifiedSignature
 from objstore.s3.auth.payload import Payload
@@ -210,7 +211,7 @@ class S3Call:
             child.pop("HTTP_TRANSFER_ENCODING", None)
         if facts:
             child.update(facts)
-        response = call(self._app, child)
+        response = call_with_errors(self._app, child)
         if has_body and self.payload is not None and self.payload.problem is not None:
             response.discard()
             raise self.payload.problem
@@ -280,13 +281,13 @@ class S3Call:
             child[keys.OWNER] = True
         if facts:
             child.update(facts)
-        return call(self._app, child)
+        return call_with_errors(self._app, child)
 
     def request_account(self, method: str, *, query: str = "") -> SubResponse:
         """Sends a subrequest to the signer's own account."""
         assert self.signed is not None
         path = wsgi_of(f"/v1/{self.signed.key.account}")
-        return call(self._app, child_environ(self.environ, method, path, source=SOURCE, query=query))
+        return call_with_errors(self._app, child_environ(self.environ, method, path, source=SOURCE, query=query))
 
     def json(self, answer: SubResponse, most: int) -> Any:
         """Reads and parses the JSON body of a response. Raises S3Error."""
@@ -304,25 +305,14 @@ class S3Call:
     def failure(self, answer: SubResponse) -> S3Error:
         """Translates an unsuccessful response of the pipeline into an S3 error.
 
-        The response's text is kept only if it explains a bad request or an exceeded quota.
+        The error has its code's default message, unless the response has a cause that the client can act on.
         """
+        answer.discard()
         headers = answer.headers
         if keys.DELETE_MARKER in headers:
-            answer.discard()
             return self._deleted(headers.get(VERSION_ID, ""))
         error = failure(answer.status, self)
-        is_text = headers.get("content-type", "").startswith("text/plain")
-        is_too_large = answer.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE
-        if not (is_too_large or (answer.status == HTTPStatus.BAD_REQUEST and is_text)):
-            answer.discard()
-            return error
-        try:
-            reason = answer.read(_REASON_BYTES_MAX).decode("utf-8", "replace")
-        except BodyTooLarge:
-            reason = ""
-        if is_too_large:
-            reason = reason.replace("container's", "bucket's") if reason.startswith(EXCEEDED) else ""
-        return S3Error(error.code, reason, error.fields)
+        return S3Error(error.code, _message_of(answer.error), error.fields)
 
     def _deleted(self, version_id: str) -> S3Error:
         """Returns the error for a request whose target is a delete marker or is hidden by one."""
@@ -336,6 +326,18 @@ class S3Call:
 @lru_cache(maxsize=4096)
 def _is_not_forwarded(key: str) -> bool:
     return key == keys.PATH or (key.startswith("HTTP_") and key not in _FORWARDED)
+
+
+def _message_of(cause: DomainError | None) -> str:
+    """Returns the message that S3 clients get for the cause of an error response, or "" for the default."""
+    if isinstance(cause, QuotaExceeded):
+        return quota_message(
+            replace(each, name="bucket's quota") if each.name == CONTAINER_QUOTA else each for each in cause.breaches
+        )
+    if isinstance(cause, BadRequest):
+        reason = cause.reason.encode("utf-8", "replace")  # It may quote a value that is long or is not UTF-8.
+        return reason.decode() if len(reason) <= _REASON_BYTES_MAX else ""
+    return ""
 
 
 def _compare(found: str, stated: str | None) -> None:

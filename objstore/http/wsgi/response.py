@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from html import escape
 
+from objstore.core.errors import BadRequest, DomainError
 from objstore.core.http.headers import title
 from objstore.http.status import HTTPStatus, reason, status_line
-from objstore.http.wsgi.environ import Environ, StartResponse
+from objstore.http.wsgi.environ import ERRORS, Environ, StartResponse
 
 HTML = "text/html; charset=UTF-8"
 TEXT = "text/plain; charset=utf-8"
@@ -22,18 +23,29 @@ class Response:
     """A response. The body is bytes, or an iterable that is passed on unchanged, so a TransferBody sends itself.
 
     A handler of HEAD returns an empty body and sets Content-Length itself.
+
+    error: The cause of an error response. It is not sent, but a filter in front can obtain it with call_with_errors()
+    (subrequest.py) instead of reading the body.
     """
 
-    __slots__ = ("status", "headers", "body")
+    __slots__ = ("status", "headers", "body", "error")
 
     def __init__(
-        self, status: int, headers: Mapping[str, str] | None = None, body: bytes | Iterable[bytes] = b""
+        self,
+        status: int,
+        headers: Mapping[str, str] | None = None,
+        body: bytes | Iterable[bytes] = b"",
+        *,
+        error: DomainError | None = None,
     ) -> None:
         self.status = status
         self.headers: dict[str, str] = dict(headers) if headers else {}
         self.body = body
+        self.error = error
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if self.error is not None and ERRORS in environ:
+            environ[ERRORS].append((self.status, self.error))
         headers = [(title(name), value) for name, value in self.headers.items()]
         body = self.body
         if isinstance(body, bytes):
@@ -49,6 +61,20 @@ def plain(status: int, text: str = "", headers: Mapping[str, str] | None = None)
     if text:
         return Response(status, {"content-type": TEXT, **(headers or {})}, text.encode("utf-8", "replace"))
     return Response(status, {"content-type": HTML, **(headers or {})})
+
+
+def explained(status: int, error: DomainError, content_type: str = "text/plain") -> Response:
+    """Returns the response whose cause is this error, and whose body is the error's message."""
+    try:
+        body = str(error).encode("utf-8", "surrogateescape")  # The message may quote bytes of the request.
+    except UnicodeEncodeError:
+        body = str(error).encode("utf-8", "replace")
+    return Response(status, {"content-type": content_type}, body, error=error)
+
+
+def bad_request(why: str) -> Response:
+    """Returns a 400 in plain text, whose reason also reaches S3 clients."""
+    return explained(HTTPStatus.BAD_REQUEST, BadRequest(why))
 
 
 _EXPLAINED_STATUSES = frozenset(

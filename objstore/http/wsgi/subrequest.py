@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from objstore.core.errors import BodyTooLarge, ClientDisconnected
+from objstore.core.errors import BodyTooLarge, ClientDisconnected, DomainError
 from objstore.core.http.headers import environ_key, lowered
 from objstore.core.names import quoted, text_of
 from objstore.http.body import BodySink
@@ -184,15 +184,18 @@ class SubResponse:
     """The response to a subrequest, with lower-case header names.
 
     The caller reads it, iterates over its body or passes `body` on, and must always close it.
+
+    error: The cause of an error response, if it came from call_with_errors() and a filter or the proxy gave one.
     """
 
-    __slots__ = ("status", "status_line", "header_list", "body")
+    __slots__ = ("status", "status_line", "header_list", "body", "error")
 
     def __init__(self, status_line: str, header_list: list[tuple[str, str]], body: Iterable[bytes]) -> None:
         self.status = int(status_line[:3])
         self.status_line = status_line
         self.header_list = header_list
         self.body = body
+        self.error: DomainError | None = None
 
     @property
     def headers(self) -> dict[str, str]:
@@ -269,3 +272,18 @@ def call(app: WSGIApp, environ: Environ) -> SubResponse:
         pieces = iter(body)
         body = _Resumed(next(pieces, None), pieces, body)
     return SubResponse(head[0], head[1], body)
+
+
+def call_with_errors(app: WSGIApp, environ: Environ) -> SubResponse:
+    """Runs a request like call(), and sets the response's `error`.
+
+    The cause travels in the environ, so it survives filters that rebuild a response or drop its body. A filter that
+    changes the status has handled the error, and the cause is then discarded.
+    """
+    reported: list[tuple[int, DomainError]] = []
+    environ[keys.ERRORS] = reported
+    response = call(app, environ)
+    for status, error in reported:
+        if status == response.status:
+            response.error = error
+    return response

@@ -110,7 +110,9 @@ class AccountQuotas:
         if path.obj is None:
             quota = self._remaining(account, None)
             return (
-                None if quota.takes(QuotaUsage()) else over_quota(Request(environ), None, quota.refusal(QuotaUsage()))
+                None
+                if quota.takes(QuotaUsage())
+                else over_quota(Request(environ), None, quota.exceeded_by(QuotaUsage()))
             )
         container: ContainerInfo = infos.container(environ, path.account, path.container)
         quota = self._remaining(account, container)
@@ -119,7 +121,7 @@ class AccountQuotas:
         return (
             None
             if quota.takes(QuotaUsage())
-            else over_quota(Request(environ), container.write_acl, quota.refusal(QuotaUsage()))
+            else over_quota(Request(environ), container.write_acl, quota.exceeded_by(QuotaUsage()))
         )
 
     def _remaining(self, account: AccountInfo, container: ContainerInfo | None) -> QuotaAllowance:

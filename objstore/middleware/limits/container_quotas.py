@@ -17,12 +17,12 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaUsage, is_settable
+from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaExceeded, QuotaUsage, is_settable
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, page
+from objstore.http.wsgi.response import HTML, Response, explained, page
 from objstore.middleware.limits.quota_body import limit_body_to_quota
 from objstore.middleware.limits.quota_usage import freed_by_upload, remaining_quota
 
@@ -73,17 +73,16 @@ def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, roo
         return None
     room = room.after(freed_by_upload(app, environ, container))
     if not room.takes(upload):
-        return over_quota(request, container.write_acl, room.refusal(upload))
+        return over_quota(request, container.write_acl, room.exceeded_by(upload))
     if size is None and room.size_bytes is not None:
-        limit_body_to_quota(environ, room.size_bytes, room.refusal(QuotaUsage(room.size_bytes + 1)))
+        limit_body_to_quota(environ, room.size_bytes, room.exceeded_by(QuotaUsage(room.size_bytes + 1)))
     return None
 
 
-def over_quota(request: Request, acl: str | None, reason: str = EXCEEDED) -> Response:
+def over_quota(request: Request, acl: str | None, reason: QuotaExceeded | str = EXCEEDED) -> Response:
     """Returns a 413 if the client may write here. Other clients get a denial that reveals nothing about quotas."""
-    return denial(request, acl) or Response(
-        HTTPStatus.REQUEST_ENTITY_TOO_LARGE, {"content-type": HTML}, reason.encode()
-    )
+    error = QuotaExceeded(0, reason) if isinstance(reason, str) else reason
+    return denial(request, acl) or explained(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, HTML)
 
 
 @reads(ContainerQuotasSettings)

@@ -14,12 +14,12 @@ from objstore.http.wsgi.environ import Environ
 class QuotaBody:
     """A wrapper for a RequestBody (http/body.py). Reads raise QuotaExceeded after more than left_bytes."""
 
-    __slots__ = ("_body", "_allowed", "_left", "_reason")
+    __slots__ = ("_body", "_left", "_error")
 
-    def __init__(self, body: RequestBody, left_bytes: int, reason: str = EXCEEDED) -> None:
+    def __init__(self, body: RequestBody, left_bytes: int, reason: QuotaExceeded | str = EXCEEDED) -> None:
         self._body = body
-        self._allowed = self._left = left_bytes
-        self._reason = reason
+        self._left = left_bytes
+        self._error = QuotaExceeded(left_bytes, reason) if isinstance(reason, str) else reason
 
     def read(self, size: int = -1) -> bytes:
         piece = self._body.read(self._left + 1 if size < 0 else size)
@@ -50,9 +50,9 @@ class QuotaBody:
     def _count(self, size: int) -> None:
         self._left -= size
         if self._left < 0:
-            raise QuotaExceeded(self._allowed, self._reason)
+            raise self._error
 
 
-def limit_body_to_quota(environ: Environ, left_bytes: int, reason: str = EXCEEDED) -> None:
+def limit_body_to_quota(environ: Environ, left_bytes: int, reason: QuotaExceeded | str = EXCEEDED) -> None:
     """Limits the body of an upload of unknown length to left_bytes."""
     environ["wsgi.input"] = QuotaBody(environ["wsgi.input"], left_bytes, reason)

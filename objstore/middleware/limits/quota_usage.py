@@ -7,7 +7,7 @@ hidden versions container and the parts of its S3 multipart uploads.
 from __future__ import annotations
 
 from objstore.core.info import ContainerInfo
-from objstore.core.quota import NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
+from objstore.core.quota import CONTAINER_QUOTA, NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
@@ -32,7 +32,7 @@ def remaining_quota(environ: Environ, account: str, container: str) -> QuotaAllo
         used_count = max(used_count, hidden.object_count)
     if info.sysmeta.get(BUCKET_FLAG):
         used_bytes += infos.container(environ, account, hidden_container(container), fresh=True).bytes_used
-    return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=("container's quota",))
+    return QuotaAllowance(((max_bytes, used_bytes),), ((max_objects, used_count),), names=(CONTAINER_QUOTA,))
 
 
 def freed_by_upload(app: WSGIApp, environ: Environ, info: ContainerInfo) -> QuotaUsage:

@@ -30,7 +30,7 @@ from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_p
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.query import parameter
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.listing_rows import pop_parameters, rewrite_listing
 from objstore.middleware.version_names import VERSION_ID, parse_version_name, with_id
@@ -145,7 +145,7 @@ class Symlink:
                     if environ_key(TARGET) in environ:
                         return self._put(environ, start_response, path)
                     if environ_key(TARGET_ETAG) in environ or environ_key(TARGET_ACCOUNT) in environ:
-                        raise _Refused(_text(HTTPStatus.BAD_REQUEST, "X-Symlink-Target is missing."))
+                        raise _Refused(bad_request("X-Symlink-Target is missing."))
                 except _Refused as refused:
                     return refused.response(environ, start_response)
         return self._app(environ, start_response)
@@ -212,7 +212,7 @@ class Symlink:
     def _put(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         container, obj, account = self._pop_target(environ, path)
         if Request(environ).has_body():
-            raise _Refused(_text(HTTPStatus.BAD_REQUEST, "Symlink requests require a zero byte body"))
+            raise _Refused(bad_request("Symlink requests require a zero byte body"))
         etag = environ.pop(environ_key(TARGET_ETAG), "").strip().strip('"')
         stated_bytes = environ.pop(environ_key(TARGET_BYTES), "")
         etags: RowEtags = ()
@@ -247,7 +247,7 @@ class Symlink:
             why = "X-Symlink-Target-Account must be the name of an account, without a slash."
             raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, why))
         if (account, container, obj) == (path.account, path.container, path.obj):
-            raise _Refused(_text(HTTPStatus.BAD_REQUEST, "Symlink cannot target itself"))
+            raise _Refused(bad_request("Symlink cannot target itself"))
         return container, obj, account
 
     def _checked_target(
@@ -285,7 +285,7 @@ class Symlink:
     def _post(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         """Applies a POST. For a link, the response is a 307 to the target, which the client usually meant to update."""
         if environ_key(TARGET) in environ:
-            raise _Refused(_text(HTTPStatus.BAD_REQUEST, "A PUT request is required to set a symlink target"))
+            raise _Refused(bad_request("A PUT request is required to set a symlink target"))
         response = call(self._app, environ)
         link = SymlinkTarget.of(response.headers, path) if _is_link(response.header_list) else None
         if link is None or not response.is_success:

@@ -14,7 +14,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -206,9 +206,7 @@ class ObjectWrites:
         try:
             text_of(given)
         except BadRequest:
-            return Response(
-                HTTPStatus.BAD_REQUEST, {"content-type": _TEXT}, b"Please specify a valid UTF-8 content-type"
-            )
+            return bad_request("Please specify a valid UTF-8 content-type")
         if any(part.strip().lower().startswith("swift_") for part in given.split(";")[1:]):
             return page(HTTPStatus.BAD_REQUEST, "Invalid Content-Type, swift_* is not a valid parameter name.")
         if own:

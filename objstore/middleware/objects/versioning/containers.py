@@ -23,7 +23,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page, plain
+from objstore.http.wsgi.response import Response, bad_request, page, plain
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.listing_rows import is_json_listing, pop_parameters, rewrite_listing, send_listing
 from objstore.middleware.objects.versioning.archive import internal_environ
@@ -84,7 +84,7 @@ class ContainerVersions:
             return
         if len(given) > 1:
             why = "Only one of X-Versions-Location or X-History-Location may be specified"
-            raise _Refused(_text(HTTPStatus.BAD_REQUEST, why))
+            raise _Refused(bad_request(why))
         mode, location = next(iter(given.items()), ("", ""))
         if location:
             if not self._settings.allow_versioned_writes:
@@ -367,10 +367,6 @@ def _with_bytes(name: str, value: str, extra: int) -> tuple[str, str]:
     if name.lower() == "x-container-bytes-used" and value.isdigit():
         return name, str(int(value) + extra)
     return name, value
-
-
-def _text(status: int, why: str) -> Response:
-    return Response(status, {"content-type": "text/plain"}, why.encode())
 
 
 def _unavailable(why: str) -> Response:

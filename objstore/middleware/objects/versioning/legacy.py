@@ -34,7 +34,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, InfoService, StartResponse, WSGIApp
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page, plain
+from objstore.http.wsgi.response import TEXT, Response, explained, page, plain
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.limits.quota_usage import remaining_quota
 from objstore.middleware.objects.versioning.archive import (
@@ -281,10 +281,9 @@ def _check_quota(quota: QuotaAllowance, current: SubResponse) -> None:
     """Raises _Refused if a copy of the object would exceed the quota of the archive container."""
     if not quota.takes(QuotaUsage(_size_of(current), 1)):
         current.close()
-        reason = replace(quota, names=("quota of the container for versions",)).refusal(
-            QuotaUsage(_size_of(current), 1)
-        )
-        raise _Refused(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, reason))
+        named = replace(quota, names=("quota of the container for versions",))
+        error = named.exceeded_by(QuotaUsage(_size_of(current), 1))
+        raise _Refused(explained(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, TEXT))
 
 
 def _check(stored: SubResponse) -> None:

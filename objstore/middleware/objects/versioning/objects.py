@@ -31,7 +31,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi import query
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page, plain
+from objstore.http.wsgi.response import Response, bad_request, page, plain
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.objects.symlink import (
     ALLOW_RESERVED,
@@ -210,7 +210,7 @@ class ObjectVersions:
         if at is None:
             raise BadRequest("The null version cannot be restored, because it is either current or does not exist.")
         if environ.get("CONTENT_LENGTH", "0") not in ("", "0") or environ["wsgi.input"].read(1):
-            raise VersioningRefused(_text(HTTPStatus.BAD_REQUEST, "PUT version-id requests require a zero byte body"))
+            raise VersioningRefused(bad_request("PUT version-id requests require a zero byte body"))
         self._authorize(environ, info)
         # Every reader of the object will see the version's content, so the client must be allowed to read it.
         _check_side_effect({**at_version(environ, path, at), "REQUEST_METHOD": "GET"}, info.read_acl)
