@@ -906,6 +906,10 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.config.settings": {"Kind": "SettingType", "Problem": "SettingProblem"},
     "objstore.consistency.in_sync_replicas": {"Voters": "InSyncReplicas"},
     "objstore.consistency.read_quorum": {"Agreement": "ReadQuorum", "Spread": "RepairPush"},
+    "objstore.consistency.write_quorum": {
+        "majority": "objstore.consistency.quorum:majority",
+        "quorum_size": "objstore.consistency.quorum:quorum_size",
+    },
     "objstore.consistency.sync_state": {
         "Ballot": "SyncState",
         "Votes": "SyncStateStore",

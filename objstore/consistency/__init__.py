@@ -14,6 +14,7 @@ under short leases, and a change of that info is acknowledged only when the leas
 
 This package:
 
+    quorum              the number of replicas that form a quorum
     write_quorum        the status of a write, from the statuses of its replicas
     read_quorum         the version that an object read returns, and the repairs that it needs first
     joint_quorum        replica slots, and majorities while a replica moves

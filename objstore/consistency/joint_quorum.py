@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Set
 from functools import lru_cache
 
-from objstore.consistency.write_quorum import majority
+from objstore.consistency.quorum import majority
 from objstore.ring.model import ReplicaLocation
 
 

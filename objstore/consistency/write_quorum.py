@@ -44,25 +44,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
+from objstore.consistency.quorum import required_replicas
 from objstore.http.status import HTTPStatus, is_success
 
 _CLASSES = (2, 3, 4)
 _HANDOFF_NOT_FOUND = -int(HTTPStatus.NOT_FOUND)
 """Represents a handoff's 404, so that it belongs to no status class."""
-
-
-def quorum_size(replica_count: int) -> int:
-    """Returns the number of replicas that must accept a write before it is acknowledged: half, rounded up.
-
-    replica_count: The replicas of the ring, at least 1; 2 -> 1, 3 -> 2, 4 -> 2.
-    """
-    assert replica_count >= 1
-    return (replica_count + 1) // 2
-
-
-def majority(replica_count: int) -> int:
-    """Returns the smallest number above half of the replicas: 1 -> 1, 2 -> 2, 3 -> 2, 4 -> 3."""
-    return replica_count // 2 + 1
 
 
 def is_done(method: str, status: int) -> bool:
@@ -108,7 +95,7 @@ class WriteQuorum:
         self._counts_newer_as_stored = counts_newer_as_stored and not is_strong
         self.is_strong = is_strong
         self.is_promised = False
-        self.quorum = majority(slot_count) if is_strong else quorum_size(slot_count)
+        self.quorum = required_replicas(slot_count, is_strong=is_strong)
         self.success_count = 0
         self._held: dict[int, int] = {}
 

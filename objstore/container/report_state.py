@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from objstore.consistency.quorum import majority
 from objstore.db.container.broker import ContainerStat
 
 
@@ -61,4 +62,4 @@ def is_acknowledged_by_all(successes: int, replicas: int) -> bool:
 
 def is_acknowledged_by_majority(successes: int, replicas: int) -> bool:
     """Returns whether a majority has the report, so that no quorum read can miss it."""
-    return successes * 2 > replicas
+    return successes >= majority(replicas)

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from objstore.consistency.quorum import majority
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.db.container import shards
@@ -93,7 +94,7 @@ class ShardUpkeep:
     def _is_stored(self, shard: str, rows: Sequence[Row], policy_index: int) -> bool:
         items = [{column: value for column, value in row.items() if column != "ROWID"} for row in rows]
         statuses = self._send("UPDATE", shard, [of_policy(policy_index)], json.dumps(items).encode())
-        return 2 * sum(map(is_success, statuses)) > len(statuses)
+        return sum(map(is_success, statuses)) >= majority(len(statuses))
 
     def _send(self, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes) -> list[int]:
         """Sends a request to each replica of account/container. Returns their statuses, with 0 for no response."""

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from objstore.consistency.quorum import majority, quorum_size
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
@@ -71,7 +72,7 @@ class QueueRows:
         for start in range(0, len(updates), ROWS_AT_ONCE):
             some = updates[start : start + ROWS_AT_ONCE]
             partition, nodes = self._place(account, container)
-            needed = (_replica_count(nodes, nodes) + 1) // 2 if by_quorum else 1
+            needed = quorum_size(_replica_count(nodes, nodes)) if by_quorum else 1
             is_taken &= self._remove_some(some, partition, nodes, needed, one_by_one or len(some) == 1)
         return is_taken
 
@@ -156,4 +157,4 @@ def _replica_count(members: Sequence[ReplicaLocation], stored: Collection[Replic
 
 
 def _is_majority(members: Sequence[ReplicaLocation], stored: Collection[ReplicaLocation]) -> bool:
-    return 2 * _replica_count(members, stored) > _replica_count(members, members)
+    return _replica_count(members, stored) >= majority(_replica_count(members, members))

@@ -17,7 +17,7 @@ from typing import NamedTuple, Protocol
 from objstore.config.cluster import Cluster
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
-from objstore.consistency.write_quorum import majority, quorum_size
+from objstore.consistency.quorum import majority, required_replicas
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
@@ -368,8 +368,7 @@ class Services:
 
     def read_quorum(self, place: RingLocation) -> int:
         """Returns the number of replicas that is certain to include one with every acknowledged write."""
-        count = len(place.primaries)
-        return majority(count) if place.settings.is_strong else quorum_size(count)
+        return required_replicas(len(place.primaries), is_strong=place.settings.is_strong)
 
     def write(self, place: RingLocation, plan: RequestPlan, *, use_replication: bool = False) -> ReplicatedWrite:
         """Sends a small write to every replica, and returns the finished write."""

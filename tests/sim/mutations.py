@@ -11,6 +11,7 @@ from typing import Any
 
 from objstore.account.passes.reap import AccountReaper
 from objstore.consistency import in_sync_replicas, write_quorum
+from objstore.consistency.quorum import quorum_size
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.container.account_update import AccountUpdates
@@ -195,7 +196,7 @@ def _a_vote_for_an_emptied_disk() -> None:
 
 def _a_quorum_less() -> None:
     """A write is acknowledged when one primary has it."""
-    write_quorum.majority = lambda replica_count: 1
+    write_quorum.required_replicas = lambda count, is_strong: 1 if is_strong else quorum_size(count)
 
 
 def _old_rings_trusted() -> None:

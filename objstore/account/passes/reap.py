@@ -17,6 +17,7 @@ from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of
 from objstore.account.passes.reap_plan import is_ours, shared_out
 from objstore.account.passes.reap_settings import AccountReaperSettings
 from objstore.config.settings import reads
+from objstore.consistency.quorum import majority
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.policy import Policies
@@ -269,7 +270,7 @@ class AccountReaper:
             for place, node in enumerate(nodes)
         ]
         gone = sum(is_success(status) or status == HTTPStatus.NOT_FOUND for status in statuses)
-        return gone * 2 > len(nodes)
+        return gone >= majority(len(nodes))
 
     def _delete_container(self, job: ReapContainerJob) -> list[int]:
         nodes, partition = self._primaries_of("container", job.account, job.container)

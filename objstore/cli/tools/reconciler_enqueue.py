@@ -15,6 +15,7 @@ from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cli.tool import timestamp_argument, tool_main, tool_parser
 from objstore.cluster.local.identity import identity_of
 from objstore.config.cluster import load_cluster
+from objstore.consistency.quorum import majority
 from objstore.container.passes.reconcile.plan import DELETE_TYPE, PUT_TYPE, entry_name, queue_container
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.misplaced import QUEUE_ACCOUNT, QUEUE_POLICY
@@ -78,7 +79,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     replies = rows.add(
         ContainerUpdate("PUT", QUEUE_ACCOUNT, queue, name, QUEUE_POLICY, queued_at, 0, content_type, at.internal)
     )
-    if 2 * _count_accepted(replies, terminal) <= len(replies):
+    if _count_accepted(replies, terminal) < majority(len(replies)):
         terminal.report_problem(f"{name}: not queued by a majority of its servers")
         return FAILED
     terminal.say(f"{QUEUE_ACCOUNT}/{queue}/{name}: queued")

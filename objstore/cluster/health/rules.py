@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from objstore.consistency.quorum import quorum_size
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address
 
@@ -225,7 +226,7 @@ def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
 
 def is_at_risk(left: int, expected: int) -> bool:
     """Returns whether a partition with `left` replicas is one fault away from loss, or already below its quorum."""
-    return left < expected and (left <= 1 or left < (expected + 1) // 2)
+    return left < expected and (left <= 1 or left < quorum_size(expected))
 
 
 def _replica_problems(copies: Iterable[MissingReplicas]) -> Iterator[HealthProblem]:

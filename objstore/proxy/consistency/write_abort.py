@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
 
-from objstore.consistency.write_quorum import majority
+from objstore.consistency.quorum import majority
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest

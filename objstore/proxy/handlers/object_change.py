@@ -9,7 +9,8 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import NamedTuple
 
-from objstore.consistency.write_quorum import is_done, quorum_size
+from objstore.consistency.quorum import quorum_size
+from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.timestamp import Timestamp

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from objstore.consistency.write_quorum import quorum_size
+from objstore.consistency.quorum import quorum_size
 from objstore.core.errors import InvalidTimestamp
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus, is_success

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from random import randrange
 
+from objstore.consistency.quorum import majority
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import LATER
 from objstore.core.timestamp import ZERO, Timestamp
@@ -67,7 +68,7 @@ def retry_timestamp(
         return None
     # Handoffs are left out: they report no conflict because they have no data.
     of_primaries = [_conflict_of(reply) for reply in replies if reply.is_primary]
-    is_taken = 2 * sum(not each.is_set() for each in of_primaries) > len(of_primaries)
+    is_taken = sum(not each.is_set() for each in of_primaries) >= majority(len(of_primaries))
     if is_taken and stamp < newest <= now:
         return None
     return after(newest, now)

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from objstore.consistency.write_quorum import quorum_size
+from objstore.consistency.quorum import quorum_size
 from objstore.peers.exchange import BackendRequest
 from objstore.ring.model import ReplicaLocation
 from objstore.wire.update_targets import encode, targets_of

@@ -2,7 +2,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from objstore.consistency.write_quorum import WriteQuorum, quorum_size
+from objstore.consistency.quorum import quorum_size
+from objstore.consistency.write_quorum import WriteQuorum
 
 FINAL = (200, 201, 202, 204, 400, 404, 409, 412, 422, 500, 503, 507)
 

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import Enum
 
+from objstore.consistency.quorum import majority
 from objstore.core.timestamp import TICKS_PER_SECOND, ZERO, InvalidTimestamp, Timestamp, decode
 from objstore.http.status import HTTPStatus, is_success
 from objstore.wire.container_info import known_policy
@@ -116,7 +117,7 @@ def policy_of(claims: Iterable[int | None]) -> int | None:
     """
     reported = list(claims)
     known = [index for index in reported if index is not None]
-    return known[0] if 2 * len(known) > len(reported) and len(set(known)) == 1 else None
+    return known[0] if len(known) >= majority(len(reported)) and len(set(known)) == 1 else None
 
 
 class ReconcileStep(Enum):
