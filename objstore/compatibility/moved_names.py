@@ -1570,7 +1570,14 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "objstore.object.passes.update.batch": {"UpdateBatch.that_may_go_together": "batchable"},
     "objstore.proxy.read.primary_calls": {"PrimaryCalls.spread_from": "repair_push_from"},
-    "objstore.proxy.services": {"Services.holder_headers": "lessee_headers", "Services.row_voters": "counted_members"},
+    "objstore.proxy.services": {
+        "Services.delete": "objstore.compatibility.retired_services:delete",
+        "Services.holder_headers": "lessee_headers",
+        "Services.read_object": "objstore.compatibility.retired_services:read_object",
+        "Services.row_voters": "counted_members",
+        "Services.upload": "objstore.compatibility.retired_services:upload",
+        "Services.write_object": "objstore.compatibility.retired_services:write_object",
+    },
     "objstore.proxy.write.slots": {"WriteSlots.spare_doubtful": "skip_error_limited"},
     "objstore.ring.builder.workspace": {"Workspace.huddled": "colocated"},
     "objstore.runtime.disk.device_threads": {

@@ -28,9 +28,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.read.database_quorum import DatabaseQuorumRead
-from objstore.proxy.read.first_response import FirstResponseRead
-from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead
+from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import after
@@ -276,17 +274,15 @@ class InfoCache:
             *trace_headers(environ),
         ]
         replicated = uses_replication(environ)
-        read: FirstResponseRead | ObjectQuorumRead | LocalQuorumRead | DatabaseQuorumRead
         if policy_index is not None:
             headers.append(of_policy(policy_index))
-            request = BackendRequest("HEAD", place.path + query, headers)
-            read = services.read_object(place, request, use_replication=replicated)
-        else:
-            request = BackendRequest("HEAD", place.path + query, [*headers, *services.lessee_headers])
-            required = services.read_quorum(place)
-            read = services.read_database(
-                place, request, with_rows=with_rows, answers_required=required, use_replication=replicated
-            )
+            found = reader_of(services, place, replicated).head(BackendRequest("HEAD", place.path + query, headers))
+            return found.status, found.headers
+        request = BackendRequest("HEAD", place.path + query, [*headers, *services.lessee_headers])
+        required = services.read_quorum(place)
+        read = services.read_database(
+            place, request, with_rows=with_rows, answers_required=required, use_replication=replicated
+        )
         if read.winner is None:
             return read.status, read.heads.get(read.status, {})
         assert read.winner.head is not None

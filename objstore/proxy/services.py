@@ -2,7 +2,7 @@
 
 Each worker has one instance, which is created before the fork and opens its connections on first use. A handler builds
 a request and names a ring location. This module, and those that it delegates to, deal with replicas, handoffs, quorums
-and timeouts.
+and timeouts. Objects are read and written through policy_types/, which builds on the requests of this module.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import logging
 import random
 from collections.abc import Collection, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
-from itertools import filterfalse
 from typing import NamedTuple, Protocol
 
 from objstore.config.cluster import Cluster
@@ -21,7 +20,6 @@ from objstore.consistency.quorum import majority, required_replicas
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
-from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -30,23 +28,22 @@ from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, Timings, WriteCandidates
 from objstore.proxy.read.database_quorum import DatabaseQuorumRead
 from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
-from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead, may_be_in_flight
 from objstore.proxy.read.plan import ReadPlan
 from objstore.proxy.read.primary_calls import PlainPeers, PrimaryCallContext, PrimaryCalls
 from objstore.proxy.settings import ProxySettings
 from objstore.proxy.write.replicated_write import ReplicatedWrite, WriteTimeouts
 from objstore.proxy.write.update_targets import RequestPlan
-from objstore.proxy.write.upload import StreamedUpload
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock, UniqueTimestampClock
 from objstore.runtime.shared_memory.generations import Generations
 from objstore.wire.consistency.lease import LESSEE
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.consistency.times import TIMES, WANTS_DIGEST, timestamp_in
+from objstore.wire.consistency.times import TIMES, WANTS_DIGEST
 from objstore.wire.expiry_queue import ExpiryQueue
-from objstore.wire.object_read import CHANGED
 
 _LOCATIONS_CACHED = 1024
+REPLICATED = "replication"
+"""The policy_type in which every replica is a whole copy."""
 REPLICATION_FLAG = "HTTP_X_BACKEND_USE_REPLICATION_NETWORK"
 
 
@@ -72,6 +69,8 @@ class RingLocation(NamedTuple):
     order: NodeOrder
     settings: ProxySettings
     path: str
+    policy_type: str = REPLICATED
+    """The key of an object's reader and writer (policy_types/table.py)."""
 
     @property
     def primaries(self) -> Sequence[ReplicaLocation]:
@@ -120,12 +119,13 @@ class Services:
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         )
         self._finder = finder
+        self._policy_types = {policy.index: policy.policy_type for policy in cluster.policies}
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)
         self.timings = Timings(clock, settings.timing_expiry)
-        self._errors = ErrorLimiter(
+        self.errors = ErrorLimiter(
             settings.error_suppression_limit, settings.error_suppression_interval, clock, UnresponsiveServers()
         )
-        self.faults = FaultLog(self._errors, logger)
+        self.faults = FaultLog(self.errors, logger)
         self._call_context = PrimaryCallContext(self.caller, self.faults, PlainPeers(clock))
         self._timed_call_context = replace(self._call_context, timings=self.timings)
         self._order = self._ordered(settings)
@@ -152,7 +152,7 @@ class Services:
             settings.write_affinity_handoff_delete_count,
         )
         # Use the module rather than an instance, because its generator is reseeded in every forked worker.
-        return NodeOrder(ordering, self._errors, random)
+        return NodeOrder(ordering, self.errors, random)
 
     # Ring locations
 
@@ -187,6 +187,7 @@ class Services:
             self._orders.get(policy_index, self._order),
             self.policy_settings.get(policy_index, self.settings),
             f"/{partition}{quoted(f'/{account}/{container}/{obj}')}",
+            self._policy_types[policy_index],
         )
 
     # Requests
@@ -215,40 +216,6 @@ class Services:
         )
         read.run(place.order.reading(place.ring, place.partition), min(max(answers_required, 1), primary_count))
         return read
-
-    def read_object(
-        self,
-        place: RingLocation,
-        request: BackendRequest,
-        *,
-        is_newest: bool = False,
-        is_agreed: bool = False,
-        is_thorough: bool = False,
-        use_replication: bool = False,
-    ) -> FirstResponseRead | ObjectQuorumRead | LocalQuorumRead:
-        """Runs a GET or HEAD of an object and returns the read.
-
-        is_newest: Reads the newest copy that exists.
-        is_agreed: Forces a quorum read regardless of the policy.
-        is_thorough: See ObjectQuorumRead.
-        """
-        primaries, move = place.primaries, place.ring.moves.get(place.partition)
-        if not (place.settings.is_strong or is_agreed) or (len(primaries) == 1 and move is None):
-            answers_required = len(primaries) if is_newest else 1
-            return self.read(place, request, answers_required=answers_required, use_replication=use_replication)
-        if self._finder is not None and not (is_thorough or use_replication):
-            usable = [*filterfalse(self._errors.is_limited, primaries)]
-            if move is not None:
-                usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
-            if (found := self._finder.agreed(usable, majority(len(primaries)), request)) is not None:
-                return LocalQuorumRead(request, *found)
-        quorum_read = ObjectQuorumRead(
-            self.primary_calls(place, request, use_replication), self.clock, is_thorough=is_thorough
-        )
-        quorum_read.run()
-        if not quorum_read.knows_nothing:
-            return quorum_read
-        return self._read_handoffs(place, request, quorum_read, use_replication)
 
     def read_database(
         self,
@@ -333,14 +300,8 @@ class Services:
             use_replication,
         )
 
-    def _read_handoffs(
-        self, place: RingLocation, request: BackendRequest, quorum_read: ObjectQuorumRead, use_replication: bool
-    ) -> FirstResponseRead | ObjectQuorumRead:
-        """Reads from the handoffs an object of which no primary has a record.
-
-        A recent object is first pushed to the primaries, which then decide, because the next read may not reach that
-        handoff.
-        """
+    def read_handoffs(self, place: RingLocation, request: BackendRequest, use_replication: bool) -> FirstResponseRead:
+        """Runs a first-response read of the handoffs alone, and returns it."""
         plan = ReadPlan(len(place.primaries), answers_required=1)
         read = FirstResponseRead(
             self.caller,
@@ -351,20 +312,7 @@ class Services:
             use_replication=use_replication,
         )
         read.run(place.order.lending(place.ring, place.partition))
-        if read.winner is None:
-            quorum_read.status = HTTPStatus.NOT_FOUND
-            return quorum_read
-        assert read.winner.head is not None
-        if not may_be_in_flight(timestamp_in(read.winner.head.headers, CHANGED), self.clock):
-            return read
-        calls = self.primary_calls(place, request, use_replication)
-        calls.repair_push_from(read.winner.node, list(calls.nodes))
-        quorum_read = ObjectQuorumRead(calls, self.clock)
-        quorum_read.run()
-        if quorum_read.knows_nothing:
-            return read
-        read.winner.discard()
-        return quorum_read
+        return read
 
     def read_quorum(self, place: RingLocation) -> int:
         """Returns the number of replicas that is certain to include one with every acknowledged write."""
@@ -372,56 +320,9 @@ class Services:
 
     def write(self, place: RingLocation, plan: RequestPlan, *, use_replication: bool = False) -> ReplicatedWrite:
         """Sends a small write to every replica, and returns the finished write."""
-        return self._write(place.writing(), place, plan, use_replication)
+        return self.run_write(place.writing(), place, plan, use_replication)
 
-    def write_object(
-        self,
-        place: RingLocation,
-        plan: RequestPlan,
-        *,
-        ignores_404_after_success: bool = False,
-        order: WriteOrder = WriteOrder.BY_DATE,
-        use_replication: bool = False,
-    ) -> ReplicatedWrite:
-        """Sends a PUT or POST of an object like write(). For ignores_404_after_success, see WriteQuorum."""
-        candidates = place.writing(is_strong=order is WriteOrder.PROMISED)
-        rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
-        return self._write(candidates, place, plan, use_replication, order, **rules)
-
-    def delete(
-        self,
-        place: RingLocation,
-        plan: RequestPlan,
-        *,
-        order: WriteOrder = WriteOrder.BY_DATE,
-        use_replication: bool = False,
-    ) -> ReplicatedWrite:
-        """Sends a DELETE of an object like write(). A 404 counts as deleted, and write-affinity handoffs get it too."""
-        candidates = place.order.deleting(place.ring, place.partition)
-        rules = {"counts_404_as_deleted": True, "counts_newer_as_stored": True}
-        return self._write(candidates, place, plan, use_replication, order, **rules)
-
-    def upload(
-        self,
-        place: RingLocation,
-        plan: RequestPlan,
-        boundary: str,
-        *,
-        needs_footers: bool = False,
-        is_strong: bool = False,
-        use_replication: bool = False,
-    ) -> StreamedUpload:
-        """Opens a streamed upload to every replica.
-
-        For plan, boundary and needs_footers, see StreamedUpload. is_strong forces strong consistency regardless of the
-        policy.
-        """
-        rules = {"is_strong": is_strong or place.settings.is_strong, "counts_newer_as_stored": True}
-        upload = StreamedUpload(self._new_write(place, plan, use_replication, rules), boundary)
-        upload.open(place.writing(is_strong=is_strong), needs_footers=needs_footers)
-        return upload
-
-    def _write(
+    def run_write(
         self,
         candidates: WriteCandidates,
         place: RingLocation,
@@ -430,16 +331,18 @@ class Services:
         order: WriteOrder = WriteOrder.BY_DATE,
         **quorum_rules: bool,
     ) -> ReplicatedWrite:
+        """Sends a small write to the candidates, and returns the finished write. The rules are those of WriteQuorum."""
         is_promised = order is WriteOrder.PROMISED
         quorum_rules["is_strong"] = place.settings.is_strong or is_promised
-        write = self._new_write(place, plan, use_replication, quorum_rules)
+        write = self.new_write(place, plan, use_replication, quorum_rules)
         write.quorum.is_promised = is_promised
         write.run(candidates, can_be_dated_again=order is WriteOrder.LAST)
         return write
 
-    def _new_write(
+    def new_write(
         self, place: RingLocation, plan: RequestPlan, use_replication: bool, rules: Mapping[str, bool]
     ) -> ReplicatedWrite:
+        """Returns a write that has not been started."""
         own = place.settings
         times = WriteTimeouts(own.node_timeout, own.lend_timeout, own.post_quorum_timeout)
         count = len(place.primaries)

@@ -32,6 +32,7 @@ from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite
@@ -109,23 +110,18 @@ class ConditionalWrite:
 
     def _evaluate(self) -> Response | None:
         self._read_count += 1
-        read = self._services.read_object(
-            self._place,
+        read = reader_of(self._services, self._place, self._use_replication).head(
             BackendRequest("HEAD", self._place.path, self._read_headers),
             is_agreed=True,
             # If promises are refused although nothing has changed, a minority has a newer version.
             is_thorough=self._read_count > 2,
-            use_replication=self._use_replication,
         )
-        if read.winner is not None:
-            assert read.winner.head is not None
-            status, headers = read.winner.head.status, read.winner.head.headers
-            read.winner.discard()
-            self._seen = ReplicaTimes.of(True, headers)
-            if not is_success(status):
+        if read.is_found:
+            self._seen = ReplicaTimes.of(True, read.headers)
+            if not is_success(read.status):
                 return failure(HTTPStatus.PRECONDITION_FAILED)
         elif read.status == HTTPStatus.NOT_FOUND:
-            self._seen = ReplicaTimes.of(False, read.heads.get(read.status, {}))
+            self._seen = ReplicaTimes.of(False, read.headers)
             if self._request.header("if-match") is not None:
                 return failure(HTTPStatus.PRECONDITION_FAILED)
         else:

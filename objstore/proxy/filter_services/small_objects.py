@@ -26,6 +26,7 @@ from objstore.proxy.filter_services.streamed_bodies import MultiBodyResponse, St
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import object_policy
+from objstore.proxy.policy_types.table import POLICY_TYPES
 from objstore.proxy.routing import RoutingFailure, route
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.ring.model import ReplicaLocation
@@ -124,7 +125,7 @@ class Collector:
         return list(batches.values())
 
     def _locate(self, environ: Environ, known: SmallObject) -> tuple[RingLocation, int, CollectItem] | None:
-        """Returns the location of an object, or None if the caller may not read it."""
+        """Returns the location of an object, or None if the caller may not read it or must use a GET."""
         try:
             environ[RAW_TARGET] = quoted(text_of(known.path))
             path = route(environ, self._services.cluster.limits)
@@ -138,6 +139,8 @@ class Collector:
                 return None
             place = self._services.object_place(index, path.account, path.container, path.obj)
         except DomainError:
+            return None
+        if not POLICY_TYPES[place.policy_type].has_whole_copies:
             return None
         name = f"/{path.account}/{path.container}/{path.obj}"
         return place, index, CollectItem(str(place.partition), name, known.etag, known.size)

@@ -23,6 +23,8 @@ from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.row_quorum import is_in_doubt, resend_row
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
+from objstore.proxy.policy_types.interface import ObjectWriter
+from objstore.proxy.policy_types.table import writer_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.shards.routing import ShardRouter, shard_of
@@ -172,6 +174,9 @@ class ObjectChanges:
         headers = [*self.headers(change, WriteAttempt(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
         return resend_row(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
+
+    def writer(self, change: ObjectChange) -> ObjectWriter:
+        return writer_of(self._services, change.place, change.is_replicated)
 
     def headers(self, change: ObjectChange, turn: WriteAttempt | None = None) -> Headers:
         """Returns the headers of the write. `turn` is the attempt, if its timestamp differs from that of the change."""

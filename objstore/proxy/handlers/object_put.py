@@ -1,13 +1,14 @@
-"""Transfers the body of an object PUT from the client to every replica. See doc/formats/servers.md.
+"""Transfers the body of an object PUT from the client to the policy's ObjectWriter. See doc/formats/servers.md.
 
-A body of up to SMALL_PUT_BYTES is read first and sent to each replica together with the request head. A longer body, or
-one of unknown length, is streamed (proxy/write/upload.py).
+A body of up to SMALL_PUT_BYTES is read first, so that it can be sent together with the request heads. A longer body,
+or one of unknown length, is streamed.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
+from functools import partial
 
 from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import title
@@ -27,13 +28,12 @@ from objstore.proxy.consistency.conditional_write import (
 )
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
+from objstore.proxy.policy_types.interface import ObjectUpload
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import ATTEMPTS, retry_timestamp
-from objstore.proxy.write.upload import StreamedUpload, new_boundary
 from objstore.wire.container_update import ROW_ETAG
-from objstore.wire.object_put import Framing
 from objstore.wire.object_read import CHANGED
 
 SMALL_PUT_BYTES = 65536
@@ -73,11 +73,7 @@ class ObjectPuts:
         refused = _before_commit(request)
         if refused is not None:
             return refused
-        if length:
-            framing, sent = ("Content-Length", str(length)), body
-        else:
-            framing, sent = ("Transfer-Encoding", "chunked"), b"0\r\n\r\n"
-
+        writer, planner = self._changes.writer(change), partial(self._changes.plan, change)
         timestamps: list[Timestamp] = []
 
         def store(attempt: WriteAttempt) -> ReplicatedWrite:
@@ -85,14 +81,7 @@ class ObjectPuts:
             headers = self._changes.headers(change, attempt)
             if footers:
                 headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
-            # The ETag makes every server verify the body before storing it.
-            headers += [("Etag", etag), framing]
-            return self._services.write_object(
-                change.place,
-                self._changes.plan(change, headers, sent),
-                order=attempt.order,
-                use_replication=change.is_replicated,
-            )
+            return writer.put(planner, headers, body, etag, attempt.order)
 
         written = self._changes.carry_out(change, conditional, store)
         if not isinstance(written, Response):
@@ -115,11 +104,11 @@ class ObjectPuts:
             upload.abandon()
 
     def _relayed(
-        self, change: ObjectChange, length: int | None, upload: StreamedUpload, conditional: ConditionalWrite | None
+        self, change: ObjectChange, length: int | None, upload: ObjectUpload, conditional: ConditionalWrite | None
     ) -> Response:
         if not upload.relay(change.request.body, self._services.cluster.limits.max_file_size, length):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        etag = upload.digest.etag
+        etag = upload.etag
         try:
             footers = _footers(change.request, etag)
         except EtagMismatch:
@@ -140,22 +129,20 @@ class ObjectPuts:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
         return self._stored(change, change.stamp, upload.write, etag)
 
-    def _opened(self, change: ObjectChange, length: int | None) -> tuple[ObjectChange, StreamedUpload]:
+    def _opened(self, change: ObjectChange, length: int | None) -> tuple[ObjectChange, ObjectUpload]:
         """Opens an upload, retrying with a later timestamp if a replica has a newer write. The upload can fail to
         open."""
-        services, place = self._services, change.place
+        writer, request = self._changes.writer(change), change.request
         for attempt in range(1, ATTEMPTS + 1):
-            boundary = new_boundary()
-            upload = services.upload(
-                place,
-                self._changes.plan(change, [*self._changes.headers(change), *Framing(boundary, length).headers()]),
-                boundary,
-                needs_footers=UPLOAD_FOOTERS in change.request.environ,
-                is_strong=is_conditional(change.request),
-                use_replication=change.is_replicated,
+            upload = writer.upload(
+                partial(self._changes.plan, change),
+                self._changes.headers(change),
+                length,
+                needs_footers=UPLOAD_FOOTERS in request.environ,
+                is_strong=is_conditional(request),
             )
             replies = [*upload.write.replies, *upload.write.ready_heads]
-            stamp = retry_timestamp(change.request, change.stamp, replies, services.clock.now())
+            stamp = retry_timestamp(request, change.stamp, replies, self._services.clock.now())
             if stamp is None or attempt == ATTEMPTS:
                 break
             upload.abandon()
@@ -185,7 +172,7 @@ class ObjectPuts:
         if doubt == HTTPStatus.NOT_FOUND:
             change = change._replace(stamp=Timestamp(stamp.ticks + 1))
             plan = self._changes.plan(change, [*self._changes.headers(change), NO_BODY], method="DELETE")
-            self._services.delete(change.place, plan, use_replication=change.is_replicated)
+            self._changes.writer(change).delete(plan)
         return doubt
 
 

@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from objstore.authz.check import denial
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import ClientPath
-from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
-from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.read.first_response import FirstResponseRead
-from objstore.proxy.read.object_body import Extent, ObjectBody
-from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead
+from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services, uses_replication
-from objstore.ring.model import ReplicaLocation
-from objstore.runtime import green
-from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
+from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 from objstore.wire.request import of_policy
 
 _WITH_RANGES = frozenset(
@@ -35,11 +29,6 @@ _WITH_RANGES = frozenset(
         HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE,
     }
 )
-_CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "range"})
-"""The headers that are dropped when a body is resumed."""
-_CONFIRM_TIMEOUT_S = 0.3
-"""How long the proxy waits for a server that failed in mid-body to confirm that it still has the object."""
-_BROKEN_READS_AT_MOST = 4
 
 
 class ObjectReads:
@@ -79,50 +68,28 @@ class ObjectReads:
             and InDoubtResolver(self._services, place, backend.headers, use_replication=replicated).run() is None
         ):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        for _ in range(_BROKEN_READS_AT_MOST):
-            read = self._services.read_object(
-                place, backend, is_newest=is_newest, is_agreed=resolves, use_replication=replicated
-            )
-            winner = read.winner
-            if winner is None:
-                return _absent(request, read)
-            head = winner.head
-            assert head is not None
-            headers = client_headers(head.headers)
-            _adapt_for_client(headers, head.status)
-            length = head.length
-            if length is not None and length <= SMALL_BODY_BYTES:
-                try:
-                    body = winner.connection.read_all(length, place.settings.recoverable_node_timeout)
-                except PeerError as error:
-                    winner.fail(error)
-                    self._services.faults.failed(winner.node, error)
-                    continue
-                winner.connection.release()
-                if request.method == "GET" or head.status in _WITH_LENGTH_OF_BODY:
-                    headers["content-length"] = str(length)
-                return Response(head.status, headers, body)
-            if length is None:
-                winner.discard()
-                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-            resumer = _Resumer(self._services, place, backend, head.headers, replicated)
-            extent = Extent.of(head.status, head.headers, length)
-            stall_s = place.settings.recoverable_node_timeout
-            return Response(head.status, headers, ObjectBody(winner, length, extent, resumer.resume, stall_s, name))
-        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        reader = reader_of(self._services, place, replicated)
+        found = reader.read(backend, name, is_newest=is_newest, is_agreed=resolves)
+        if found.body is None:
+            return _absent(request, found)
+        headers = client_headers(found.headers)
+        _adapt_for_client(headers, found.status)
+        if isinstance(found.body, bytes) and (request.method == "GET" or found.status in _WITH_LENGTH_OF_BODY):
+            headers["content-length"] = str(len(found.body))
+        return Response(found.status, headers, found.body)
 
 
 _WITH_LENGTH_OF_BODY = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED})
 
 
-def _absent(request: Request, read: FirstResponseRead | ObjectQuorumRead | LocalQuorumRead) -> Response:
+def _absent(request: Request, read: ObjectReadResult) -> Response:
     """Returns the response when no replica has the object. If-Match then fails (RFC 9110, section 13.1.1)."""
     status = read.status
     if status == HTTPStatus.NOT_FOUND and request.header("if-match") is not None:
         status = HTTPStatus.PRECONDITION_FAILED
     if status == HTTPStatus.PRECONDITION_FAILED:
         return Response(status, {"content-type": HTML})
-    timestamp = read.heads.get(status, {}).get(CHANGED)
+    timestamp = read.headers.get(CHANGED)
     return failure(status, {CHANGED: timestamp} if timestamp else None)
 
 
@@ -135,75 +102,3 @@ def _adapt_for_client(headers: dict[str, str], status: int) -> None:
         headers["accept-ranges"] = "bytes"
     elif status == HTTPStatus.PRECONDITION_FAILED:
         headers["content-type"] = HTML
-
-
-class _Resumer:
-    """Finds another replica with exactly the same data for the rest of a body."""
-
-    def __init__(
-        self,
-        services: Services,
-        place: RingLocation,
-        request: BackendRequest,
-        headers: dict[str, str],
-        replicated: bool,
-    ) -> None:
-        self._services = services
-        self._place = place
-        self._request = request
-        self._etag = headers.get("etag")
-        self._timestamp = headers.get(WRITTEN)
-        self._replicated = replicated
-        self._broken: set[int] = set()
-
-    def resume(self, broken: BackendExchange, first: int, last: int) -> BackendExchange | None:
-        assert broken.failure is not None
-        self._services.faults.failed(broken.node, broken.failure)
-        if not self._may_resume(broken.node):
-            return None
-        self._broken.add(broken.node.id)
-        headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
-        headers.append(("Range", f"bytes={first}-{last}"))
-        request = BackendRequest("GET", self._request.path, headers)
-        for node in self._others():
-            exchange = self._services.caller.start(node, request, use_replication=self._replicated)
-            deadline_s = green.monotonic() + self._place.settings.node_timeout
-            if exchange.failure is None and not wait_for_some([exchange], deadline_s):
-                exchange.discard()
-                continue
-            head = exchange.head
-            if head is None:
-                continue
-            if (
-                head.status == HTTPStatus.PARTIAL_CONTENT
-                and head.headers.get("etag") == self._etag
-                and head.headers.get(WRITTEN) == self._timestamp
-                and head.headers.get("content-range", "").startswith(f"bytes {first}-{last}/")
-            ):
-                return exchange
-            exchange.discard()
-        return None
-
-    def _others(self) -> Iterator[ReplicaLocation]:
-        """Yields the replicas in read order, with those that have failed last, because a server may have restarted."""
-        nodes = list(self._place.order.reading(self._place.ring, self._place.partition).nodes)
-        yield from (node for node in nodes if node.id not in self._broken)
-        yield from (node for node in nodes if node.id in self._broken)
-
-    def _may_resume(self, node: ReplicaLocation) -> bool:
-        """Returns False if the failed server is up and no longer has this copy, so that its bytes cannot be trusted."""
-        headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
-        request = BackendRequest("HEAD", self._request.path, headers)
-        exchange = self._services.caller.start(node, request, use_replication=self._replicated)
-        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + _CONFIRM_TIMEOUT_S):
-            exchange.discard()
-            return True
-        head = exchange.head
-        if head is None:
-            return True
-        exchange.discard()
-        if head.status == HTTPStatus.NOT_FOUND:
-            return False
-        if head.status == HTTPStatus.OK:
-            return head.headers.get(WRITTEN) == self._timestamp
-        return True

@@ -24,6 +24,7 @@ from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectC
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.object_policy import object_policy
+from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure, write_response
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
@@ -86,13 +87,7 @@ class ObjectWrites:
 
         def describe(attempt: WriteAttempt) -> ReplicatedWrite:
             plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
-            return self._services.write_object(
-                change.place,
-                plan,
-                ignores_404_after_success=True,
-                order=attempt.order,
-                use_replication=change.is_replicated,
-            )
+            return self._changes.writer(change).post(plan, attempt.order)
 
         written = self._changes.carry_out(change, self._changes.comparison(change), describe)
         if isinstance(written, Response):
@@ -134,17 +129,9 @@ class ObjectWrites:
 
     def _is_gone(self, change: ObjectChange, opened: Headers) -> bool:
         """Returns whether a read of the newest copy finds the object deleted or expired."""
-        place = change.place
-        read = self._services.read_object(
-            place,
-            BackendRequest("HEAD", place.path, [*self._changes.headers(change), *opened]),
-            is_newest=True,
-            is_thorough=True,
-            use_replication=change.is_replicated,
-        )
-        if read.winner is not None:
-            read.winner.discard()
-        return read.status == HTTPStatus.NOT_FOUND
+        request = BackendRequest("HEAD", change.place.path, [*self._changes.headers(change), *opened])
+        reader = reader_of(self._services, change.place, change.is_replicated)
+        return reader.head(request, is_newest=True, is_thorough=True).status == HTTPStatus.NOT_FOUND
 
     def delete(self, request: Request, path: ClientPath) -> Response:
         authorized = self._authorize(request, path)
@@ -161,7 +148,7 @@ class ObjectWrites:
 
     def _remove(self, change: ObjectChange, attempt: WriteAttempt) -> ReplicatedWrite:
         plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY], method="DELETE")
-        return self._services.delete(change.place, plan, order=attempt.order, use_replication=change.is_replicated)
+        return self._changes.writer(change).delete(plan, attempt.order)
 
     def _authorize(self, request: Request, path: ClientPath) -> tuple[int, ContainerInfo] | Response:
         """Returns the policy index and the container's info if the client may change the object, or else an error."""

@@ -61,7 +61,7 @@ class BodyDigest:
 
 
 class StreamedUpload:
-    """One streamed upload. Call open(), relay() and finish(), and then abandon() whatever the outcome."""
+    """The ObjectUpload of a replicated policy. Call open(), relay() and finish(), and then abandon() in any case."""
 
     def __init__(self, write: ReplicatedWrite, boundary: str) -> None:
         """Takes a write whose requests have the headers of a Framing with this boundary."""
@@ -71,6 +71,10 @@ class StreamedUpload:
         self._boundary = boundary
         self._timestamp_footer: dict[str, str] = {}
         self._sinks: UploadSinks | None = None
+
+    @property
+    def etag(self) -> str:
+        return self.digest.etag
 
     def open(self, whom: WriteCandidates, *, needs_footers: bool = False) -> bool:
         """Returns True if a quorum is waiting for the body; otherwise `write` gives the reason.

@@ -561,7 +561,7 @@ def test_a_frozen_node_is_left_alone_until_it_goes_on_and_then_used_again(tmp_pa
             assert proxy.get("/v1/AUTH_a/c/o").body == b"%d" % number
         nodes.start(away.id)
         for node in primaries:
-            eventually(lambda node=node: not services._errors.is_limited(node), f"{node} is trusted")
+            eventually(lambda node=node: not services.errors.is_limited(node), f"{node} is trusted")
         # One, unless this machine is so busy that another node was silent too: then the frozen one is the last resort.
         assert puts(nodes, "object", "/c/o").count(away.id) <= 5
         nodes.seen.clear()

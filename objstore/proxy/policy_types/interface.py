@@ -1,0 +1,116 @@
+"""The interfaces between the proxy's handlers and a type of storage policy.
+
+A handler authorizes a request, chooses its timestamp, evaluates its conditions and makes sure that it is listed. A
+reader or writer decides what each object server stores, and which responses are enough. Handlers see only whole
+objects: sizes, ETags and ranges are always those of the client's body.
+
+A reader or writer serves one object during one request (table.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, Protocol
+
+from objstore.core.timestamp import Timestamp
+from objstore.http.body import RequestBody
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.update_targets import Headers, RequestPlan
+from objstore.wire.consistency.promise import WriteOrder
+
+Planner = Callable[[Headers, bytes], RequestPlan]
+"""Takes the headers and the body that all servers get, and returns a plan that adds the update targets of each."""
+
+
+class ObjectReadResult(NamedTuple):
+    """The result of a read.
+
+    headers: The headers of an object server's response, by lower-case name. They may be empty if there is no body.
+    body: None if no server has a usable copy, in which case `status` gives the reason. The caller must close an
+    iterable.
+    """
+
+    status: int
+    headers: dict[str, str]
+    body: bytes | Iterable[bytes] | None = None
+
+    @property
+    def is_found(self) -> bool:
+        """Whether the object exists. The status can still be that of a failed condition or range."""
+        return self.body is not None
+
+
+class ObjectReader(Protocol):
+    """Reads one object.
+
+    The methods share these options:
+
+    is_newest: Reads the newest version that any server has.
+    is_agreed: Forces a quorum read, even if the policy does not have strong consistency.
+    """
+
+    def read(
+        self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
+    ) -> ObjectReadResult:
+        """Runs a client's GET or HEAD. A long body continues from other servers if one fails.
+
+        name: /account/container/object, for error messages.
+        """
+
+    def head(
+        self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
+    ) -> ObjectReadResult:
+        """Runs a HEAD for the proxy itself. With is_thorough, it queries and repairs all primaries."""
+
+
+class ObjectUpload(Protocol):
+    """A PUT whose body is streamed. If it is open, call relay() and finish(), and then abandon() in any case."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether enough servers are waiting for the body. Otherwise `write` gives the reason."""
+
+    @property
+    def write(self) -> ReplicatedWrite:
+        """The requests and the responses so far."""
+
+    @property
+    def etag(self) -> str:
+        """The MD5 digest of the bytes that relay() has read."""
+
+    def relay(self, body: RequestBody, limit_bytes: int, length: int | None = None) -> bool:
+        """Sends the whole body, and returns False if too few servers remain. Raises BodyTooLarge and the body's
+        errors."""
+
+    def date(self, stamp: Timestamp) -> bool:
+        """Gives the object a later timestamp. Returns False if a server does not support that."""
+
+    def finish(self, footers: dict[str, str], *, is_promised: bool = False) -> int:
+        """Commits the object with further headers, and returns the status. No server commits it before this call."""
+
+    def abandon(self) -> None:
+        """Breaks off the requests that have not been finished."""
+
+
+class ObjectWriter(Protocol):
+    """Changes one object. Each method sends one attempt to all of the object's servers; the handler retries."""
+
+    def put(self, planner: Planner, headers: Headers, body: bytes, etag: str, order: WriteOrder) -> ReplicatedWrite:
+        """Stores a body that is in memory. The writer adds the headers that describe what each server gets."""
+
+    def upload(
+        self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
+    ) -> ObjectUpload:
+        """Opens a streamed PUT.
+
+        length: The size of the body, or None if it is unknown.
+        needs_footers: The footers are essential, so servers that do not accept footers are not used.
+        is_strong: Forces strong consistency, even if the policy does not have it.
+        """
+
+    def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
+        """Replaces the object's metadata."""
+
+    def delete(self, plan: RequestPlan, order: WriteOrder = WriteOrder.BY_DATE) -> ReplicatedWrite:
+        """Writes a tombstone."""

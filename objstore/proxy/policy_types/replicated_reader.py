@@ -1,0 +1,205 @@
+"""The ObjectReader of a replicated policy, which takes the whole object from one replica.
+
+With strong consistency, that replica is chosen by a quorum read (read/object_quorum.py), which needs no request if a
+majority of the replicas is on this node. Otherwise the first usable response wins (read/first_response.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import filterfalse
+
+from objstore.consistency.quorum import majority
+from objstore.http.client.api import PeerError
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, wait_for_some
+from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.read.first_response import FirstResponseRead
+from objstore.proxy.read.object_body import Extent, ObjectBody
+from objstore.proxy.read.object_quorum import LocalQuorumRead, ObjectQuorumRead, may_be_in_flight
+from objstore.proxy.services import RingLocation, Services
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime import green
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED, WRITTEN
+
+ReplicaChoice = FirstResponseRead | ObjectQuorumRead | LocalQuorumRead
+"""A finished read. It has a `winner` whose body is unread, or else a `status` and `heads`."""
+_CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "range"})
+"""The headers that are dropped when a body is resumed."""
+_CONFIRM_TIMEOUT_S = 0.3
+"""How long the proxy waits for a server that failed in mid-body to confirm that it still has the object."""
+_BROKEN_READS_AT_MOST = 4
+
+
+class ReplicatedReader:
+    """Reads one object of a replicated policy. See ObjectReader for the methods' arguments."""
+
+    __slots__ = ("_services", "_place", "_use_replication")
+
+    def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
+        self._services = services
+        self._place = place
+        self._use_replication = use_replication
+
+    def read(
+        self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
+    ) -> ObjectReadResult:
+        stall_s = self._place.settings.recoverable_node_timeout
+        for _ in range(_BROKEN_READS_AT_MOST):
+            read = self.choose(request, is_newest=is_newest, is_agreed=is_agreed)
+            winner = read.winner
+            if winner is None:
+                return _absence(read)
+            head = winner.head
+            assert head is not None
+            length = head.length
+            if length is None:
+                winner.discard()
+                break
+            if length > SMALL_BODY_BYTES:
+                resumer = _Resumer(self._services, self._place, request, head.headers, self._use_replication)
+                extent = Extent.of(head.status, head.headers, length)
+                streamed = ObjectBody(winner, length, extent, resumer.resume, stall_s, name)
+                return ObjectReadResult(head.status, head.headers, streamed)
+            try:
+                body = winner.connection.read_all(length, stall_s)
+            except PeerError as error:
+                winner.fail(error)
+                self._services.faults.failed(winner.node, error)
+                continue
+            winner.connection.release()
+            return ObjectReadResult(head.status, head.headers, body)
+        return ObjectReadResult(HTTPStatus.SERVICE_UNAVAILABLE, {})
+
+    def head(
+        self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
+    ) -> ObjectReadResult:
+        read = self.choose(request, is_newest=is_newest, is_agreed=is_agreed, is_thorough=is_thorough)
+        if read.winner is None:
+            return _absence(read)
+        head = read.winner.head
+        assert head is not None
+        read.winner.discard()
+        return ObjectReadResult(head.status, head.headers, b"")
+
+    def choose(
+        self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
+    ) -> ReplicaChoice:
+        """Sends the request, and finds the replica whose response is used."""
+        services, place, use_replication = self._services, self._place, self._use_replication
+        primaries, move = place.primaries, place.ring.moves.get(place.partition)
+        if not (place.settings.is_strong or is_agreed) or (len(primaries) == 1 and move is None):
+            answers_required = len(primaries) if is_newest else 1
+            return services.read(place, request, answers_required=answers_required, use_replication=use_replication)
+        finder = services.caller.finder
+        if finder is not None and not (is_thorough or use_replication):
+            usable = [*filterfalse(services.errors.is_limited, primaries)]
+            if move is not None:
+                usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
+            if (found := finder.agreed(usable, majority(len(primaries)), request)) is not None:
+                return LocalQuorumRead(request, *found)
+        calls = services.primary_calls(place, request, use_replication)
+        quorum_read = ObjectQuorumRead(calls, services.clock, is_thorough=is_thorough)
+        quorum_read.run()
+        return self._choose_handoff(request, quorum_read) if quorum_read.knows_nothing else quorum_read
+
+    def _choose_handoff(self, request: BackendRequest, quorum_read: ObjectQuorumRead) -> ReplicaChoice:
+        """Reads from the handoffs an object of which no primary has a record.
+
+        A recent object is first pushed to the primaries, which then decide, because the next read may not reach that
+        handoff.
+        """
+        services, place = self._services, self._place
+        read = services.read_handoffs(place, request, self._use_replication)
+        if read.winner is None:
+            quorum_read.status = HTTPStatus.NOT_FOUND
+            return quorum_read
+        assert read.winner.head is not None
+        if not may_be_in_flight(timestamp_in(read.winner.head.headers, CHANGED), services.clock):
+            return read
+        calls = services.primary_calls(place, request, self._use_replication)
+        calls.repair_push_from(read.winner.node, list(calls.nodes))
+        quorum_read = ObjectQuorumRead(calls, services.clock)
+        quorum_read.run()
+        if quorum_read.knows_nothing:
+            return read
+        read.winner.discard()
+        return quorum_read
+
+
+def _absence(read: ReplicaChoice) -> ObjectReadResult:
+    status = read.status
+    return ObjectReadResult(status, read.heads.get(status, {}))
+
+
+class _Resumer:
+    """Finds another replica with exactly the same data for the rest of a body."""
+
+    def __init__(
+        self,
+        services: Services,
+        place: RingLocation,
+        request: BackendRequest,
+        headers: dict[str, str],
+        replicated: bool,
+    ) -> None:
+        self._services = services
+        self._place = place
+        self._request = request
+        self._etag = headers.get("etag")
+        self._timestamp = headers.get(WRITTEN)
+        self._replicated = replicated
+        self._broken: set[int] = set()
+
+    def resume(self, broken: BackendExchange, first: int, last: int) -> BackendExchange | None:
+        assert broken.failure is not None
+        self._services.faults.failed(broken.node, broken.failure)
+        if not self._may_resume(broken.node):
+            return None
+        self._broken.add(broken.node.id)
+        headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
+        headers.append(("Range", f"bytes={first}-{last}"))
+        request = BackendRequest("GET", self._request.path, headers)
+        for node in self._others():
+            exchange = self._services.caller.start(node, request, use_replication=self._replicated)
+            deadline_s = green.monotonic() + self._place.settings.node_timeout
+            if exchange.failure is None and not wait_for_some([exchange], deadline_s):
+                exchange.discard()
+                continue
+            head = exchange.head
+            if head is None:
+                continue
+            if (
+                head.status == HTTPStatus.PARTIAL_CONTENT
+                and head.headers.get("etag") == self._etag
+                and head.headers.get(WRITTEN) == self._timestamp
+                and head.headers.get("content-range", "").startswith(f"bytes {first}-{last}/")
+            ):
+                return exchange
+            exchange.discard()
+        return None
+
+    def _others(self) -> Iterator[ReplicaLocation]:
+        """Yields the replicas in read order, with those that have failed last, because a server may have restarted."""
+        nodes = list(self._place.order.reading(self._place.ring, self._place.partition).nodes)
+        yield from (node for node in nodes if node.id not in self._broken)
+        yield from (node for node in nodes if node.id in self._broken)
+
+    def _may_resume(self, node: ReplicaLocation) -> bool:
+        """Returns False if the failed server is up and no longer has this copy, so that its bytes cannot be trusted."""
+        headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
+        request = BackendRequest("HEAD", self._request.path, headers)
+        exchange = self._services.caller.start(node, request, use_replication=self._replicated)
+        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + _CONFIRM_TIMEOUT_S):
+            exchange.discard()
+            return True
+        head = exchange.head
+        if head is None:
+            return True
+        exchange.discard()
+        if head.status == HTTPStatus.NOT_FOUND:
+            return False
+        if head.status == HTTPStatus.OK:
+            return head.headers.get(WRITTEN) == self._timestamp
+        return True

@@ -1,0 +1,64 @@
+"""The ObjectWriter of a replicated policy, which sends the same body to every replica.
+
+consistency/write_quorum.py explains the rules by which the responses to each method count.
+"""
+
+from __future__ import annotations
+
+from objstore.proxy.policy_types.interface import Planner
+from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.update_targets import Headers, RequestPlan
+from objstore.proxy.write.upload import StreamedUpload, new_boundary
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.object_put import Framing
+
+
+class ReplicatedWriter:
+    """Changes one object of a replicated policy. See ObjectWriter for the methods' arguments."""
+
+    __slots__ = ("_services", "_place", "_use_replication")
+
+    def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
+        self._services = services
+        self._place = place
+        self._use_replication = use_replication
+
+    def put(self, planner: Planner, headers: Headers, body: bytes, etag: str, order: WriteOrder) -> ReplicatedWrite:
+        if body:
+            framing = ("Content-Length", str(len(body)))
+        else:
+            framing, body = ("Transfer-Encoding", "chunked"), b"0\r\n\r\n"
+        # The ETag makes every server verify the body before storing it.
+        return self.send(planner([*headers, ("Etag", etag), framing], body), order)
+
+    def upload(
+        self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
+    ) -> StreamedUpload:
+        boundary = new_boundary()
+        plan = planner([*headers, *Framing(boundary, length).headers()], b"")
+        return self.open(plan, boundary, needs_footers=needs_footers, is_strong=is_strong)
+
+    def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
+        return self.send(plan, order, ignores_404_after_success=True)
+
+    def delete(self, plan: RequestPlan, order: WriteOrder = WriteOrder.BY_DATE) -> ReplicatedWrite:
+        """Writes a tombstone. A 404 counts as deleted, and write-affinity handoffs get the request too."""
+        place = self._place
+        candidates = place.order.deleting(place.ring, place.partition)
+        rules = {"counts_404_as_deleted": True, "counts_newer_as_stored": True}
+        return self._services.run_write(candidates, place, plan, self._use_replication, order, **rules)
+
+    def send(self, plan: RequestPlan, order: WriteOrder, *, ignores_404_after_success: bool = False) -> ReplicatedWrite:
+        """Sends a complete PUT or POST. For ignores_404_after_success, see WriteQuorum."""
+        candidates = self._place.writing(is_strong=order is WriteOrder.PROMISED)
+        rules = {"ignores_404_after_success": ignores_404_after_success, "counts_newer_as_stored": True}
+        return self._services.run_write(candidates, self._place, plan, self._use_replication, order, **rules)
+
+    def open(self, plan: RequestPlan, boundary: str, *, needs_footers: bool, is_strong: bool) -> StreamedUpload:
+        """Opens an upload whose requests have the headers of a Framing with this boundary."""
+        place = self._place
+        rules = {"is_strong": is_strong or place.settings.is_strong, "counts_newer_as_stored": True}
+        upload = StreamedUpload(self._services.new_write(place, plan, self._use_replication, rules), boundary)
+        upload.open(place.writing(is_strong=is_strong), needs_footers=needs_footers)
+        return upload
