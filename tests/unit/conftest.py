@@ -2,6 +2,8 @@
 
 import pytest
 
+from objstore.http.wsgi import capabilities
+
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
@@ -11,3 +13,14 @@ def nodes(tmp_path_factory):
 
     with StorageNodes(tmp_path_factory.mktemp("nodes")) as running:
         yield running
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _restore_capabilities():
+    """Filters register in a table that belongs to the process, and the S3 filter reads it. Without this fixture, the
+    pipelines of one module would change the results of the next."""
+    public = capabilities._registry._public
+    before = set(public)
+    yield
+    for section in set(public) - before:
+        del public[section]
