@@ -21,13 +21,14 @@ class Unit:
     """A server command with a service manager's notify socket and a log of its own."""
 
     def __init__(self, role, conf, directory):
+        command = ["objstore.cli.agent_server"] if role == "agent" else ["objstore.cli.services", f"{role}-server"]
         self.log = directory / "log"
         self.manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.manager.settimeout(PATIENCE_S)
         self.manager.bind(str(directory / "notify"))
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
-                [sys.executable, "-m", "objstore.cli.services", f"{role}-server", str(conf)],
+                [sys.executable, "-m", *command, str(conf)],
                 env={**os.environ, "NOTIFY_SOCKET": str(directory / "notify")},
                 stdout=log,
                 stderr=log,
