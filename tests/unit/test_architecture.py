@@ -5,8 +5,6 @@ import re
 from functools import cache
 from pathlib import Path
 
-import pytest
-
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "objstore"
 
@@ -64,32 +62,41 @@ def relative(path: Path) -> str:
     return path.relative_to(PACKAGE).as_posix()
 
 
-@pytest.mark.parametrize("path", MODULES, ids=relative)
-def test_imports_point_down(path):
-    parts = path.relative_to(PACKAGE).parts
-    if len(parts) == 1:
-        return
-    here = parts[0]
-    assert here in LEVEL, f"{here}/ stands on no layer: add it to LAYERS and to doc/architecture.md"
-    for name in imports(path):
-        pieces = name.split(".")
-        if pieces[0] != "objstore" or len(pieces) < 2 or pieces[1] not in LEVEL:
-            continue
-        there = pieces[1]
-        assert there == here or LEVEL[there] < LEVEL[here], f"{relative(path)} ({here}) may not import {name}"
+def test_every_package_has_a_layer():
+    packages = {path.relative_to(PACKAGE).parts[0] for path in MODULES if path.parent != PACKAGE}
+    assert packages == set(LEVEL), "add new packages to LAYERS and to doc/architecture.md"
 
 
-@pytest.mark.parametrize("path", MODULES, ids=relative)
-def test_fenced_libraries_have_one_importer(path):
-    for name in imports(path):
-        owner = FENCED.get(name.split(".")[0])
-        assert owner in (None, relative(path)), f"{relative(path)} imports {name}; only {owner} may"
+def test_imports_point_down():
+    violations = []
+    for path in MODULES:
+        here = path.relative_to(PACKAGE).parts[0]
+        for name in imports(path) if here in LEVEL else ():
+            top, there, *_ = [*name.split("."), ""]
+            if top == "objstore" and there in LEVEL and there != here and LEVEL[there] >= LEVEL[here]:
+                violations.append(f"{relative(path)} may not import {name}")
+    assert violations == []
 
 
-@pytest.mark.parametrize("path", sorted(path for name in PURE for path in (PACKAGE / name).rglob("*.py")), ids=relative)
-def test_pure_packages_are_pure(path):
-    for name in imports(path):
-        assert not any(name == banned or name.startswith(banned + ".") for banned in PURE_MAY_NOT), f"imports {name}"
+def test_fenced_libraries_have_one_importer():
+    violations = [
+        f"{relative(path)} imports {name}; only {owner} may"
+        for path in MODULES
+        for name in imports(path)
+        if (owner := FENCED.get(name.split(".")[0])) not in (None, relative(path))
+    ]
+    assert violations == []
+
+
+def test_pure_packages_are_pure():
+    violations = [
+        f"{relative(path)} imports {name}"
+        for package in PURE
+        for path in (PACKAGE / package).rglob("*.py")
+        for name in imports(path)
+        if any(name == banned or name.startswith(banned + ".") for banned in PURE_MAY_NOT)
+    ]
+    assert violations == []
 
 
 def test_only_the_restricted_reader_unpickles():
