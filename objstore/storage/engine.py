@@ -369,7 +369,10 @@ class Engine(Protocol):
         """Marks suffixes for rehashing. Does nothing if the partition does not exist."""
 
     def partitions(self, device: str, policy_index: int) -> list[str]:
-        """Returns the partitions that exist on a drive, in any order. Raises DeviceUnavailable or OSError."""
+        """Returns the partitions that exist on a drive, in any order. Raises DeviceUnavailable or OSError.
+
+        Each name is a decimal number. One that fails is_partition() belongs to no ring, but is still audited.
+        """
 
     def partition(self, device: str, policy_index: int, partition: str) -> StoredPartition:
         """Returns a handle for a partition. It checks only the drive, so the hub may call it.

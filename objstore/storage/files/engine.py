@@ -247,7 +247,7 @@ class DiskEngine:
                 PartitionHashes(self.fs, directory).invalidate(suffixes)
 
     def partitions(self, device: str, policy_index: int) -> list[str]:
-        return self._directories.on_device(device, policy_index)
+        return self._directories.numbered(device, policy_index)
 
     def partition(self, device: str, policy_index: int, partition: str) -> FilePartition:
         return FilePartition(

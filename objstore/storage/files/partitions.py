@@ -35,9 +35,13 @@ class PartitionDirectories:
 
     def on_device(self, device: str, policy_index: int) -> list[str]:
         """Returns the partitions that have a directory on a drive, in any order. Raises DeviceUnavailable."""
+        return list(filter(is_partition, self.numbered(device, policy_index)))
+
+    def numbered(self, device: str, policy_index: int) -> list[str]:
+        """Like on_device(), but includes numbers that no ring has, such as "007"."""
         try:
             with os.scandir(self.root(device, policy_index)) as entries:
-                return [entry.name for entry in entries if is_partition(entry.name) and entry.is_dir()]
+                return [each.name for each in entries if each.name.isascii() and each.name.isdigit() and each.is_dir()]
         except (FileNotFoundError, NotADirectoryError):
             return []
 

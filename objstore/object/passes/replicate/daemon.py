@@ -52,6 +52,7 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import is_partition
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engines, StoredPartition
 from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
@@ -223,7 +224,7 @@ class ObjectReplicator:
 
     def _of_device(self, device: str, policy_index: int, ring: Ring, scope: PassScope) -> Iterator[ReplicateJob]:
         engine = self.engines[policy_index]
-        found = [int(name) for name in engine.partitions(device, policy_index)]
+        found = [int(name) for name in engine.partitions(device, policy_index) if is_partition(name)]
         partitions = sorted(filter(scope.has_partition, found))
         agreements = self._cache_of(device, policy_index, ring)
         stamps = engine.change_tokens(device, policy_index, partitions, self.clock.now().seconds)

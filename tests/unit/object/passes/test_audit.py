@@ -414,3 +414,8 @@ class TestSweeping:
         monkeypatch.setattr(os, "listdir", fails)
         assert audit(self.auditor(tmp_path, self.DAY_S + 60))[0] == {"failures": 1}
         assert leftover.exists()
+
+
+def test_a_partition_that_no_ring_has_is_audited(tmp_path, clock, engine):
+    put(engine, make_address(partition="007"))
+    assert audit(make_auditor(tmp_path, clock))[0]["passes"] == 1
