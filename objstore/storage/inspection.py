@@ -1,7 +1,7 @@
-"""Read-only inspection of the objects on a drive, for status, planning and the checks of new drives.
+"""Read-only inspection of the objects on a drive, for status, planning, the checks of new drives and the tools.
 
 These callers have no engine: a drive may belong to no cluster yet, or to another one. Every engine that stores objects
-on drives therefore has an inspector that recognizes its own format, and each function here combines all inspectors.
+on drives therefore has an inspector that recognizes its own format, and the functions here consult the inspectors.
 
 `top` is the directory of one policy on one drive (drive.py). Any call blocks for as long as the drive stalls.
 """
@@ -14,10 +14,14 @@ from typing import Protocol
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.files.inspection import FileInspector
+from objstore.storage.stored_file import StoredFile
 
 
 class FormatInspector(Protocol):
     """The functions of this module, for the objects in one engine's format."""
+
+    @property
+    def never_copied(self) -> tuple[str, ...]: ...
 
     def partitions(self, top: Path) -> list[str]: ...
 
@@ -28,7 +32,13 @@ class FormatInspector(Protocol):
     def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]: ...
 
 
-_INSPECTORS: tuple[FormatInspector, ...] = (FileInspector(),)
+_FILES = FileInspector()
+_INSPECTORS: tuple[FormatInspector, ...] = (_FILES,)
+
+
+def never_copied() -> list[str]:
+    """Returns rsync patterns, relative to `top`, for the files that each drive creates for itself."""
+    return [pattern for inspector in _INSPECTORS for pattern in inspector.never_copied]
 
 
 def partitions(top: Path) -> list[str]:
@@ -59,3 +69,16 @@ def sample_timestamps(drive: Path, count: int) -> Iterator[tuple[str, Timestamp]
     """Yields the record name (resolve.py) and the timestamp of up to `count` writes in each format."""
     for inspector in _INSPECTORS:
         yield from inspector.sample_timestamps(drive, count)
+
+
+def location(policy_index: int, partition: int, hash_hex: str) -> str:
+    """Returns the directory, relative to a drive, of an object in the file engine's format. It does not block.
+
+    If hash_hex is "", this is the directory of the partition.
+    """
+    return _FILES.location(policy_index, partition, hash_hex)
+
+
+def read_file(path: Path) -> StoredFile:
+    """Describes one file in the file engine's format, given its absolute path. Raises DamagedObject or OSError."""
+    return _FILES.read_file(path)

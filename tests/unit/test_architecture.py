@@ -99,35 +99,31 @@ def test_pure_packages_are_pure():
     assert violations == []
 
 
-# The modules that may import an engine's package from outside it, and why.
-ENGINE_IMPORTERS = {
-    "storage/engines.py": "It builds the engines.",
-    "storage/inspection.py": "It lists their inspectors.",
-    "compatibility/retired.py": "It keeps released functions that take or return a particular engine.",
-    "cli/tools/object_info.py": "Its argument is one file of the file engine.",
-}
-FILE_LAYOUT = re.compile(r"hashes\.(pkl|invalid)|\.(data|meta|ts)$|^objects[^ ]*/\*|\.lock-replication$")
+# A string in code that names a file of the file engine, or a pattern that reaches into a policy's directory.
+FILE_LAYOUT = re.compile(r"hashes\.(pkl|invalid|\*)|^\S*\.(data|meta|ts)$|^objects\S*/\*|\.lock-replication")
 
 
-def test_only_the_listed_modules_import_an_engine():
+def test_only_the_tables_of_engines_import_an_engine():
+    """compatibility/ is exempt, because it keeps released functions that take or return a particular engine."""
     importers = {
         relative(path)
         for path in MODULES
         for name in imports(path)
         for engine in ("files", "memory")
-        if f"{name}.".startswith(f"objstore.storage.{engine}.") and not relative(path).startswith(f"storage/{engine}/")
+        if f"{name}.".startswith(f"objstore.storage.{engine}.")
+        if not relative(path).startswith((f"storage/{engine}/", "compatibility/"))
     }
-    assert importers == ENGINE_IMPORTERS.keys(), "use storage/engine.py and storage/engines.py"
+    assert importers == {"storage/engines.py", "storage/inspection.py"}, "use storage/engine.py"
 
 
 def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
     spelled = {
         (relative(path), node.value)
         for path in MODULES
-        if not relative(path).startswith(("storage/", "compatibility/")) and relative(path) not in ENGINE_IMPORTERS
-        if re.search(r"""hashes\.(pkl|inv)|\.(data|meta|ts)["']|objects[^ ]*/\*|\.lock-""", text := path.read_text())
+        if not relative(path).startswith(("storage/", "compatibility/"))
+        if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", text := path.read_text())
         for node in ast.walk(ast.parse(text))
-        if isinstance(node, ast.Constant) and isinstance(node.value, str) and " " not in node.value
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and "\n" not in node.value
         if FILE_LAYOUT.search(node.value)
     }
     assert not spelled, "use storage/engine.py or storage/inspection.py"

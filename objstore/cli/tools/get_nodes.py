@@ -19,9 +19,9 @@ from objstore.cli.tool import tool_main, tool_parser
 from objstore.config.cluster import load_cluster
 from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
-from objstore.core.policy import policy_directory
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.storage import inspection
 from objstore.wire.request import of_policy
 
 _EXAMPLE = """\
@@ -57,9 +57,10 @@ class PartitionLocation:
 
     @property
     def directory(self) -> str:
-        top = policy_directory("objects", self.policy_index) if self.kind == "object" else f"{self.kind}s"
+        if self.kind == "object":
+            return inspection.location(self.policy_index, self.partition, self.hash_hex)
         below = f"/{suffix_of(self.hash_hex)}/{self.hash_hex}" if self.hash_hex else ""
-        return f"{top}/{self.partition}{below}"
+        return f"{self.kind}s/{self.partition}{below}"
 
     def url(self, node: ReplicaLocation) -> str:
         ip, port = node.address

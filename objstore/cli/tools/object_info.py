@@ -10,9 +10,8 @@ from __future__ import annotations
 import argparse
 import hashlib
 import json
-import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,10 +22,9 @@ from objstore.core.hashing import partition_of
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.ring.formats.ring_file import RingFileError, load
-from objstore.runtime.disk.fs import Fs
-from objstore.storage.files.metadata import BadMetadata, Metadata
-from objstore.storage.files.reader import read_metadata
-from objstore.storage.resolve import DATA
+from objstore.storage.inspection import read_file
+from objstore.storage.replicas import DamagedObject
+from objstore.storage.stored_file import StoredFile
 
 _EXAMPLE = """\
 example:
@@ -35,8 +33,6 @@ example:
 Exit codes: 0 success; 1 the file is corrupt or misplaced; 78 the file cannot be read.
 """
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
-_POLICY_DIRECTORY = re.compile(r"objects(?:-(\d+))?\Z")
-_PIECE_BYTES = 1 << 20
 _OWN = ("content-length", "content-type", "etag", "x-timestamp")
 
 
@@ -50,7 +46,7 @@ class ObjectFileInfo:
 
     path: Path
     size: int
-    metadata: Metadata
+    metadata: StoredFile
     digest: str
     problems: tuple[str, ...]
     place: Mapping[str, object]
@@ -74,54 +70,51 @@ def _parser() -> argparse.ArgumentParser:
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     path = arguments.file.absolute()
     try:
-        metadata = read_metadata(Fs(), str(path.parent), path.name)
-        size = path.stat().st_size
-        digest = "" if arguments.no_check_etag or path.suffix != DATA else _digest(path)
-    except BadMetadata as error:
-        raise CommandError(f"{path}: {error.reason}; expected a .data, .meta or .ts file of an object") from None
+        stored = read_file(path)
+        digest = "" if arguments.no_check_etag or stored.body is None else _digest(stored.body())
+    except DamagedObject as error:
+        raise CommandError(f"{path}: {error.reason}") from None
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror}") from None
-    place, misplaced = _place(path, metadata, arguments.swift_dir)
-    found = ObjectFileInfo(path, size, metadata, digest, (*_damage(path, size, metadata, digest), *misplaced), place)
+    place, misplaced = _place(stored, arguments.swift_dir)
+    found = ObjectFileInfo(path, stored.size, stored, digest, (*_damage(stored, digest), *misplaced), place)
     terminal.say(json.dumps(_as_json(found), indent=2) if arguments.json else "\n".join(_lines(found)))
     for problem in found.problems:
         terminal.report_problem(f"{path}: {problem}")
     return FAILED if found.problems else OK
 
 
-def _digest(path: Path) -> str:
+def _digest(pieces: Iterable[bytes]) -> str:
     digest = hashlib.md5(usedforsecurity=False)
-    with open(path, "rb") as file:
-        while piece := file.read(_PIECE_BYTES):
-            digest.update(piece)
+    for piece in pieces:
+        digest.update(piece)
     return digest.hexdigest()
 
 
-def _damage(path: Path, size: int, metadata: Metadata, digest: str) -> list[str]:
+def _damage(stored: StoredFile, digest: str) -> list[str]:
     """Returns the differences between the file's contents and its metadata."""
-    if path.suffix != DATA:
+    if stored.body is None:
         return []
     problems = []
-    stated = metadata.headers.get("content-length")
-    if stated != str(size):
-        problems.append(f"the file has {size} bytes, but its Content-Length is {stated}")
-    etag = metadata.headers.get("etag", "").strip('"')
+    stated = stored.headers.get("content-length")
+    if stated != str(stored.size):
+        problems.append(f"the file has {stored.size} bytes, but its Content-Length is {stated}")
+    etag = stored.headers.get("etag", "").strip('"')
     if digest and digest != etag:
         problems.append(f"the MD5 of the body is {digest}, but the ETag is {etag}")
     return problems
 
 
-def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict[str, object], list[str]]:
+def _place(stored: StoredFile, swift_dir: Path | None) -> tuple[dict[str, object], list[str]]:
     """Returns where the file belongs, and the problems with its actual location. Both are empty without swift.conf."""
     if swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists():
         return {}, []
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
-    digest = load_cluster(swift_dir).secrets.digest(*metadata.name.split("/", 3)[1:])
+    digest = load_cluster(swift_dir).secrets.digest(*stored.name.split("/", 3)[1:])
     place: dict[str, object] = {"hash": digest.hex()}
-    problems = [] if path.parent.name == digest.hex() else [f"the file is misplaced: its name hashes to {digest.hex()}"]
-    policy = _POLICY_DIRECTORY.match(path.parents[3].name) if len(path.parents) > 3 else None
-    if policy is not None:
-        index = int(policy[1] or 0)
+    problems = [] if stored.hash_hex == digest.hex() else [f"the file is misplaced: its name hashes to {digest.hex()}"]
+    index = stored.policy_index
+    if index is not None:
         try:
             ring = load(swift_dir / f"{policy_directory('object', index)}.ring.gz")
         except RingFileError as error:
@@ -129,7 +122,7 @@ def _place(path: Path, metadata: Metadata, swift_dir: Path | None) -> tuple[dict
         partition = partition_of(digest, 32 - ring.part_power)
         devices = [f"{node.address[0]}:{node.address[1]}/{node.name}" for node in ring.primaries(partition)]
         place |= {"policy_index": index, "partition": partition, "primaries": devices}
-        if path.parents[2].name != str(partition):
+        if stored.partition != str(partition):
             problems.append(f"the file belongs in partition {partition}")
     return place, problems
 

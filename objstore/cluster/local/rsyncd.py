@@ -24,6 +24,7 @@ from objstore.cluster.local.servers import ServerFile
 from objstore.replication.rsync_module import CLUSTER_OPTION, REFUSAL
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.runtime.net.listen import Address, format_address
+from objstore.storage.inspection import never_copied
 
 FILE_NAME = "rsyncd.conf"
 CHECK_NAME = "rsyncd-check.sh"
@@ -49,8 +50,8 @@ refuse "$drive is not labelled as a drive of this server; see objstore status on
 """
 _OURS = re.compile(r"rsync://(?P<ip>127\.0\.0\.1|\{replication_ip\}):(?P<port>[0-9]{1,5})/")
 _FILTERS = {
-    # Hashes and lock files are never transferred, because each drive creates its own.
-    "object": "- /*/*/*/hashes.* - /*/*/*/.lock* + /*/ + /*/objects/*** + /*/objects-*/*** - *",
+    "object": "".join(f"- /*/*/{pattern} " for pattern in never_copied())
+    + "+ /*/ + /*/objects/*** + /*/objects-*/*** - *",
     "container": "+ /*/ + /*/tmp/*** - *",
     "account": "+ /*/ + /*/tmp/*** - *",
 }

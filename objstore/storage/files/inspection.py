@@ -2,18 +2,30 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
+from objstore.core.hashing import suffix_of
+from objstore.core.policy import policy_directory
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.runtime.disk import partition_tree
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files import metadata
+from objstore.storage.files.reader import read_metadata
+from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import DATA, META, TOMBSTONE
+from objstore.storage.stored_file import StoredFile
+
+_POLICY_DIRECTORY = re.compile(r"objects(?:-(\d+))?\Z")
+_PIECE_BYTES = 1 << 20
 
 
 class FileInspector:
+    never_copied = ("*/hashes.*", "*/.lock*")
+
     def partitions(self, top: Path) -> list[str]:
         return partition_tree.partition_names(top)
 
@@ -37,3 +49,23 @@ class FileInspector:
                 yield file.name, Timestamp.parse(file.stem)
             except InvalidTimestamp:
                 continue
+
+    def location(self, policy_index: int, partition: int, hash_hex: str) -> str:
+        below = f"/{suffix_of(hash_hex)}/{hash_hex}" if hash_hex else ""
+        return f"{policy_directory('objects', policy_index)}/{partition}{below}"
+
+    def read_file(self, path: Path) -> StoredFile:
+        try:
+            name, headers = read_metadata(Fs(), str(path.parent), path.name)
+        except metadata.BadMetadata as error:
+            raise DamagedObject(f"{error.reason}; expected a .data, .meta or .ts file of an object") from None
+        body = partial(_pieces, path) if path.suffix == DATA else None
+        policy = _POLICY_DIRECTORY.match(path.parents[3].name) if len(path.parents) > 3 else None
+        partition, index = (path.parents[2].name, int(policy[1] or 0)) if policy else ("", None)
+        return StoredFile(name, headers, path.stat().st_size, body, path.parent.name, partition, index)
+
+
+def _pieces(path: Path) -> Iterator[bytes]:
+    with open(path, "rb") as file:
+        while piece := file.read(_PIECE_BYTES):
+            yield piece
