@@ -8,20 +8,20 @@ from __future__ import annotations
 
 import sys
 import warnings
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Callable, Sequence
+from functools import partial, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from types import CodeType, ModuleType
 from typing import Any
 
-from objstore.compatibility.moved_names import ATTRIBUTES, COMMANDS, MODULES, NAMES
+from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, MODULES, NAMES
 
 _NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
 """The old module paths that are packages now, such as objstore.cli.doctor.command. They offer the names of the old
 module."""
-_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES)
+_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES) | set(ARGUMENTS)
 _COMMAND_SOURCE = """\
 import sys
 from {module} import {function} as main
@@ -83,7 +83,7 @@ class _AliasLoader:
 
 
 class _AmendingLoader(SourceFileLoader):
-    """Loads a current module and adds the old names of its definitions and of their attributes."""
+    """Loads a current module and adds the old names of its definitions, of their attributes and of their arguments."""
 
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
@@ -92,6 +92,28 @@ class _AmendingLoader(SourceFileLoader):
         for qualified, new in ATTRIBUTES.get(self.name, {}).items():
             owner, _, old = qualified.partition(".")
             setattr(getattr(module, owner), old, _OldAttribute(f"{self.name}.{qualified}", new))
+        for name, released in ARGUMENTS.get(self.name, {}).items():
+            found = getattr(module, name)
+            holder, key = (found, "__init__") if isinstance(found, type) else (module, name)
+            released = f"self {released}" if holder is found else released
+            setattr(holder, key, _with_old_arguments(getattr(holder, key), f"{self.name}.{name}", released))
+
+
+def _with_old_arguments(function: Callable[..., Any], name: str, released: str) -> Callable[..., Any]:
+    """Returns a function that also accepts the released parameters, which are a row of ARGUMENTS."""
+    old = [word.partition(".")[0] for word in released.split()]
+    telltale, attribute = next(word for word in released.split() if "." in word).split(".")
+    current = function.__code__.co_varnames[: function.__code__.co_argcount]
+
+    @wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        given = dict(zip(old, args, strict=False), **kwargs)
+        if not hasattr(given.get(telltale), attribute):
+            return function(*args, **kwargs)
+        _warn(f"{name}({', '.join(old)})", f"{name}({', '.join(current)})")
+        return function(**_resolve("objstore.compatibility.retired_arguments:current_arguments")(given, current))
+
+    return call
 
 
 def _old_name(module: str, name: str) -> Any:

@@ -1608,3 +1608,37 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
 }
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""
+
+ARGUMENTS: dict[str, dict[str, str]] = {
+    "objstore.object.context": {
+        "ObjectContext": "engine.open policies secrets clock settings updates changes threads expiry placement votes"
+        " logger"
+    },
+    "objstore.object.handlers.backfill": {"BackfillHandler": "context places.on_device calls sender"},
+    "objstore.object.handlers.replicate": {"ReplicateHandler": "context places.on_device bring"},
+    "objstore.object.handlers.ssync": {"SsyncHandler": "context places.on_device verbs"},
+    "objstore.object.handlers.times": {"RepairPushHandler": "context places.on_device sender withdrawals"},
+    "objstore.object.passes.replicate.daemon": {
+        "ObjectReplicator": "engine places.on_device policies rings here calls deliverer threads clock rules random"
+        " memory catching_up name"
+    },
+    "objstore.object.passes.replicate.transfer": {
+        "ObjectTransfers": "engine places.on_device secrets calls in_band threads rsync region_of_here small"
+        " bandwidth_kb_s clock sleep"
+    },
+    "objstore.object.passes.update.unreported": {"UnreportedRows": "fs layout policies.by_index secrets queue boot"},
+    "objstore.object.updates.container_updates": {"ContainerUpdates": "delivery engine.open threads secrets"},
+    "objstore.object.updates.intent_markers": {"OpenChanges": "engine.open threads clock later"},
+    "objstore.replication.objects.digest_exchange": {
+        "summarise": "engine places.on_device clock device policy_index partitions"
+    },
+    "objstore.replication.objects.drive_source": {
+        "DriveSource": "engine places.on_device secrets threads device subject throttle"
+    },
+    "objstore.storage.memory.engine": {"MemoryEngine": "devices.__iter__ clock reclaim_age_s"},
+}
+"""For each current module, the released parameters of the classes and functions whose parameters have changed.
+
+One parameter is written "name.attribute". A call is in the released form if that argument has that attribute, and
+retired_arguments.py then converts it.
+"""
