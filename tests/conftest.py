@@ -6,6 +6,7 @@ import os
 import pytest
 from hypothesis import settings
 
+from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
 from tests.support.packages import programs
 
@@ -14,6 +15,7 @@ settings.register_profile("objstore", deadline=None)
 settings.load_profile("objstore")
 
 _OPEN_FILES_BEFORE_COLLECTING = 600
+_IDLE_CONNECTIONS_MAX = 200
 _HERE = os.getpid()
 _patch_sockets = green.patch_sockets
 
@@ -34,6 +36,16 @@ def _close_files_of_stopped_servers():
     rarely runs a full collection by itself."""
     if len(os.listdir("/proc/self/fd")) > _OPEN_FILES_BEFORE_COLLECTING:
         gc.collect()
+
+
+@pytest.fixture(autouse=True)
+def _close_idle_connections():
+    """A proxy keeps its idle connections for 45 seconds. Tests that each create a proxy would meanwhile exhaust the
+    file descriptors of the process."""
+    yield
+    if ConnectionPool.idle_in_all() > _IDLE_CONNECTIONS_MAX:
+        for pool in list(ConnectionPool._all):
+            pool.close()
 
 
 @pytest.fixture(scope="session")
