@@ -3,7 +3,7 @@
 app, routing       the WSGI application, and the parsing of paths
 handlers/          one module for each kind of client request
 filter_services/   services for the filters in front of the proxy
-consistency/       conditional writes, aborts, rows of listings and container deletion
+consistency/       conditional writes, the removal check, aborts, rows of listings and container deletion
 shards/            containers that Swift has sharded
 info_cache         cached account and container info
 policy_types/      the reader and the writer of objects, for each type of storage policy

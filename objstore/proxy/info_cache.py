@@ -26,6 +26,7 @@ from objstore.core.names import text_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.table import reader_of
@@ -138,6 +139,14 @@ class InfoCache:
             return found
         hidden, _, version = unquote(found.headers.get(_LINK_TARGET, ""), encoding="latin-1").partition("/")
         return self._fetch_object(environ, account, text_of(hidden), text_of(version))
+
+    def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        index = object_policy(environ, self.container(environ, account, container))
+        if index is None:
+            return ObjectInfo(HTTPStatus.NOT_FOUND)
+        place = self._services.object_place(index, account, container, obj)
+        read = read_stored(reader_of(self._services, place, uses_replication(environ)), place.path, index, environ)
+        return ObjectInfo(read.status, read.headers)
 
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:

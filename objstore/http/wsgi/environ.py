@@ -162,6 +162,9 @@ class InfoService(Protocol):
     def object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         """Returns the current version of an object as a quorum of its replicas reports it, never from the cache."""
 
+    def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
+        """Returns what a write to this name would remove, even if that is a link to a version or has expired."""
+
 
 class DeletionService(Protocol):
     """The interface through which middleware adds to the expirer's queue."""

@@ -32,6 +32,7 @@ from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
@@ -82,12 +83,20 @@ class ConditionalWrite:
     """The conditional write of one request."""
 
     def __init__(
-        self, services: Services, place: RingLocation, request: Request, headers: Headers, *, use_replication: bool
+        self,
+        services: Services,
+        place: RingLocation,
+        request: Request,
+        headers: Headers,
+        *,
+        use_replication: bool,
+        removal: RemovalCheck | None = None,
     ) -> None:
-        """Takes the headers of the write without its conditions."""
+        """Takes the headers of the write without its conditions, and the removal check if that is one of them."""
         self._services = services
         self._place = place
         self._request = request
+        self._removal = removal
         conditions = [(title(name), value) for name in WRITE_CONDITIONS if (value := request.header(name)) is not None]
         self._read_headers = [*headers, *conditions]
         self._use_replication = use_replication
@@ -128,6 +137,8 @@ class ConditionalWrite:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         check: BeforeCommit | None = self._request.environ.get(CONDITION)
         refusal = None if check is None else check()
+        if refusal is None and self._removal is not None:
+            refusal = self._removal.refusal()
         self._has_read = refusal is None
         return refusal
 
@@ -142,7 +153,7 @@ class ConditionalWrite:
                 return refusal
             self._has_read = False
             if fixed is not None and fixed <= self._seen.touched:
-                return failure(HTTPStatus.CONFLICT)
+                return WriteAttempt(fixed) if self._needs_no_promise(fixed) else failure(HTTPStatus.CONFLICT)
             stamp = fixed or after(max(self._seen.touched, self._promises.unsettled), self._services.clock.now())
             outcome = self._promises.ask(stamp, self._seen)
             if outcome is PromiseOutcome.GIVEN:
@@ -158,6 +169,13 @@ class ConditionalWrite:
                 break
             green.sleep(random.uniform(0, pause_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _needs_no_promise(self, stamp: Timestamp) -> bool:
+        """Returns whether the removal check is the only condition, and the write is too old to remove anything.
+
+        The servers then respond as in an unguarded container, on which daemons rely when they repeat a write.
+        """
+        return self._removal is not None and self._removal.is_superseded(stamp) and not is_conditional(self._request)
 
     def _rules_out_others(self, stamp: Timestamp) -> bool:
         """Returns whether no in-doubt write can become visible after this one. A body would do so under a POST."""

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import NamedTuple
 
+from objstore.authz.removal import is_guarded
 from objstore.consistency.quorum import quorum_size
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
@@ -20,11 +21,12 @@ from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import ConditionalWrite, WriteAttempt, is_conditional
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.consistency.row_quorum import is_in_doubt, resend_row
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.policy_types.interface import ObjectWriter
-from objstore.proxy.policy_types.table import writer_of
+from objstore.proxy.policy_types.table import reader_of, writer_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.shards.routing import ShardRouter, shard_of
@@ -150,13 +152,22 @@ class ObjectChanges:
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
     def comparison(self, change: ObjectChange) -> ConditionalWrite | None:
-        """Returns the conditional write for the change, or None if it has no condition."""
-        if not is_conditional(change.request):
+        """Returns the conditional write for the change, or None if it has no condition and no removal check."""
+        removal = self._removal_check(change)
+        if removal is None and not is_conditional(change.request):
             return None
         headers = self.headers(change)
         return ConditionalWrite(
-            self._services, change.place, change.request, headers, use_replication=change.is_replicated
+            self._services, change.place, change.request, headers, use_replication=change.is_replicated, removal=removal
         )
+
+    def _removal_check(self, change: ObjectChange) -> RemovalCheck | None:
+        request, place, names = change.request, change.place, change.names
+        if not is_guarded(names[0], names[1], change.container) or request.method == "POST":
+            return None
+        reader = reader_of(self._services, place, change.is_replicated)
+        own_timestamp = change.stamp if _has_own_timestamp(request) else None
+        return RemovalCheck(reader, place.path, request, names, change.container, change.policy_index, own_timestamp)
 
     def is_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str = "") -> bool:
         """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).

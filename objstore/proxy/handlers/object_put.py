@@ -23,7 +23,6 @@ from objstore.proxy.consistency.conditional_write import (
     TOO_LATE,
     ConditionalWrite,
     WriteAttempt,
-    is_conditional,
     may_be_stored,
 )
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -95,7 +94,7 @@ class ObjectPuts:
         refused = conditional.look() if conditional is not None else None
         if refused is not None:
             return refused
-        change, upload = self._opened(change, length)
+        change, upload = self._opened(change, length, is_strong=conditional is not None)
         if not upload.is_open:
             return _refusal(upload.write, change.stamp)
         try:
@@ -129,7 +128,9 @@ class ObjectPuts:
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
         return self._stored(change, change.stamp, upload.write, etag)
 
-    def _opened(self, change: ObjectChange, length: int | None) -> tuple[ObjectChange, ObjectUpload]:
+    def _opened(
+        self, change: ObjectChange, length: int | None, *, is_strong: bool
+    ) -> tuple[ObjectChange, ObjectUpload]:
         """Opens an upload, retrying with a later timestamp if a replica has a newer write. The upload can fail to
         open."""
         writer, request = self._changes.writer(change), change.request
@@ -139,7 +140,7 @@ class ObjectPuts:
                 self._changes.headers(change),
                 length,
                 needs_footers=UPLOAD_FOOTERS in request.environ,
-                is_strong=is_conditional(request),
+                is_strong=is_strong,
             )
             replies = [*upload.write.replies, *upload.write.ready_heads]
             stamp = retry_timestamp(request, change.stamp, replies, self._services.clock.now())

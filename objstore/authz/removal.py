@@ -1,0 +1,123 @@
+"""The check that every removal of an object passes: a DELETE, or a PUT that replaces it.
+
+Permissions decide whether a user may remove an object. The rules in RULES decide whether the object may be removed at
+all, so they also bind owners, filters and daemons. A feature that protects objects adds its rule to RULES.
+
+    path                                    where check_removal() runs
+    both APIs, and the filters' requests    the proxy (proxy/consistency/removal_check.py)
+    reconciler, upload reaper, sync         the proxy, which they call like a client
+    expirer                                 the proxy; it does not batch the objects of a guarded container
+    account reaper                          the reaper (account/passes/reap.py), because the account is already gone
+
+Object servers do not run the check. A replica that has missed the object or its protection would accept a tombstone,
+and replication would spread that to the replicas that refused it. The decision is therefore made once, on the version
+that a quorum has, before any server gets the write.
+
+Removing one copy of an object, as replicators and auditors do, is not a removal in this sense. See
+doc/decisions/0029-removal-check.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from objstore.core.errors import DomainError
+from objstore.core.info import ContainerInfo
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import INFO, Environ, InfoService, client_path_of
+from objstore.http.wsgi.response import Response, explained, page
+
+REMOVAL_HEADER = "x-objstore-removal"
+"""The response header that distinguishes a refused removal from a lack of permission. Its value is `refused`."""
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectRemoval:
+    """The removal of an object that exists, or that has expired but is still stored.
+
+    names: The account, container and object. Versions and parts have the names of their hidden containers.
+    container: The container's info.
+    policy_index: The policy of this object, which differs from the container's if the object is misplaced.
+    headers: The object's stored headers by lower-case name, including system metadata.
+    is_replacement: Whether a PUT replaces the object.
+    environ: The request, or None for the account reaper.
+    """
+
+    names: tuple[str, str, str]
+    container: ContainerInfo
+    policy_index: int
+    headers: Mapping[str, str]
+    is_replacement: bool = False
+    environ: Environ | None = None
+
+
+class RemovalRule(Protocol):
+    """A reason to keep objects. Its methods may be called several times for one removal, and have no side effects."""
+
+    def guards(self, account: str, container: str, info: ContainerInfo) -> bool:
+        """Returns whether the rule may protect objects of this container. Other containers pay nothing for it."""
+
+    def objection(self, removal: ObjectRemoval) -> str | None:
+        """Returns a message for the client if the object must be kept, or else None."""
+
+
+class RemovalRefused(DomainError):
+    """A rule protects the object. The error's message is the rule's objection."""
+
+
+RULES: list[RemovalRule] = []
+"""The rules, which are the same in every process of a cluster. No feature has one yet."""
+
+
+def is_guarded(account: str, container: str, info: ContainerInfo) -> bool:
+    """Returns whether removals in a container must be checked, or may have to be because its info is unavailable."""
+    if not RULES:
+        return False
+    return is_unavailable(info) or any(rule.guards(account, container, info) for rule in RULES)
+
+
+def is_unavailable(info: ContainerInfo) -> bool:
+    """Returns whether the container's settings are unknown, in which case none of its objects may be removed."""
+    return not info.exists and info.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+
+
+def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
+    """Returns the first objection of a rule, or None if the object may be removed."""
+    for rule in RULES:
+        if rule.guards(*removal.names[:2], removal.container) and (objection := rule.objection(removal)) is not None:
+            return RemovalRefused(objection)
+    return None
+
+
+def removal_refusal(removal: ObjectRemoval) -> Response | None:
+    """Returns a 403 if check_removal() refuses the removal, or else None."""
+    error = check_removal(removal)
+    if error is None:
+        return None
+    response = explained(HTTPStatus.FORBIDDEN, error)
+    response.headers[REMOVAL_HEADER] = "refused"
+    return response
+
+
+def expected_refusal(write: Environ) -> Response | None:
+    """Returns the 403 or 503 with which the check would refuse this PUT or DELETE of an object now, or None.
+
+    A filter calls it before steps that would be wrong if the object stayed. The proxy still checks the write itself.
+    """
+    path = client_path_of(write) if RULES and write["REQUEST_METHOD"] in ("PUT", "DELETE") else None
+    if path is None or not (path.account and path.container and path.obj):
+        return None
+    infos: InfoService = write[INFO]
+    names = path.account, path.container, path.obj
+    info = infos.container(write, *names[:2])
+    if is_unavailable(info):
+        return page(HTTPStatus.SERVICE_UNAVAILABLE)
+    if not is_guarded(*names[:2], info):
+        return None
+    stored = infos.stored_object(write, *names)
+    if not is_success(stored.status):
+        return None if stored.status == HTTPStatus.NOT_FOUND else page(HTTPStatus.SERVICE_UNAVAILABLE)
+    is_replacement = write["REQUEST_METHOD"] == "PUT"
+    return removal_refusal(ObjectRemoval(names, info, info.policy_index, stored.headers, is_replacement, write))

@@ -1,0 +1,76 @@
+"""Applies the removal check (authz/removal.py) to a PUT or DELETE in a guarded container.
+
+The check is the condition of a conditional write (conditional_write.py). The write therefore takes effect only if the
+object has not changed since it was checked, and a concurrent POST that protects the object cannot be overlooked.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from objstore.authz.removal import ObjectRemoval, is_unavailable, removal_refusal
+from objstore.core.http.headers import title
+from objstore.core.info import ContainerInfo
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
+from objstore.proxy.responses import failure
+from objstore.wire.consistency.times import ReplicaTimes
+from objstore.wire.object_read import OPEN_EXPIRED
+from objstore.wire.request import RESERVED_TOO, of_policy
+
+
+@dataclass(slots=True)
+class RemovalCheck:
+    """The check of one request.
+
+    path: The object's path in backend requests.
+    own_timestamp: The timestamp that an internal client has supplied, or None.
+    stored_at: The timestamp of the body or tombstone that refusal() last found.
+    """
+
+    reader: ObjectReader
+    path: str
+    request: Request
+    names: tuple[str, str, str]
+    container: ContainerInfo
+    policy_index: int
+    own_timestamp: Timestamp | None
+    stored_at: Timestamp = ZERO
+
+    def refusal(self) -> Response | None:
+        """Reads the object, and returns a response if the write is refused or cannot be checked."""
+        if is_unavailable(self.container):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        environ = self.request.environ
+        read = read_stored(self.reader, self.path, self.policy_index, environ)
+        if not is_success(read.status) and read.status != HTTPStatus.NOT_FOUND:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        self.stored_at = ReplicaTimes.of(read.is_found, read.headers).data
+        if not read.is_found or self.is_superseded(self.own_timestamp):
+            return None
+        is_replacement = self.request.method == "PUT"
+        return removal_refusal(
+            ObjectRemoval(self.names, self.container, self.policy_index, read.headers, is_replacement, environ)
+        )
+
+    def is_superseded(self, stamp: Timestamp | None) -> bool:
+        """Returns whether a write with this timestamp cannot remove anything, because the stored state is as new."""
+        return stamp is not None and stamp <= self.stored_at
+
+
+def read_stored(reader: ObjectReader, path: str, policy_index: int, environ: Environ) -> ObjectReadResult:
+    """Reads the headers of an object from a majority of its replicas, whatever the policy's consistency."""
+    headers = [
+        ("Host", environ.get("HTTP_HOST", "localhost")),
+        of_policy(policy_index),
+        RESERVED_TOO,
+        (title(OPEN_EXPIRED), "true"),  # Expiry hides an object, but does not end its protection.
+        *trace_headers(environ),
+    ]
+    return reader.head(BackendRequest("HEAD", path, headers), is_agreed=True)
