@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 
 from objstore.authz.check import denial, side_effect_denial
+from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER
 from objstore.core.errors import BadRequest
 from objstore.core.names import ClientPath, quoted, wsgi_of
@@ -48,7 +49,7 @@ _ERRORS_SHOWN = 1000
 
 
 class ManifestUnreadable(Exception):
-    """A manifest could not be read."""
+    """A manifest could not be read, or may not be deleted."""
 
     def __init__(self, name: str, status: int, why: str) -> None:
         super().__init__(f"{name}: {why}")
@@ -172,8 +173,17 @@ class SloDelete:
             raise ManifestUnreadable(own_name, denied.status, status_line(denied.status))
         if is_kept(info, version_id, is_link=current is not None):
             return manifest, []
+        stored = (
+            _manifest_deletion(environ, path, version_id) if current is None else at_version(environ, path, current)
+        )
+        _check_removal(stored, own_name)
+
+        def read_nested(name: str) -> SubResponse:
+            _check_removal(child_environ(environ, "DELETE", _path(path, name), source="SLO"), name)
+            return read(name)
+
         names: dict[str, None] = {}
-        _collect(manifest, read, names)
+        _collect(manifest, read_nested, names)
         names.pop(own_name, None)
         try:
             for other in other_versions(self._app, environ, path, info, version_id):
@@ -225,6 +235,13 @@ def _manifest_deletion(environ: Environ, path: ClientPath, version_id: str) -> E
         if version_id and (at := parse_id(version_id)) is not None:
             return at_version(environ, path, at)
     return environ
+
+
+def _check_removal(deletion: Environ, name: str) -> None:
+    """Raises ManifestUnreadable if the removal check would keep a manifest, which then needs its segments."""
+    refused = expected_refusal(deletion)
+    if refused is not None:
+        raise ManifestUnreadable(name, refused.status, status_line(refused.status))
 
 
 def _current_version(response: SubResponse) -> Timestamp | None:

@@ -24,6 +24,7 @@ from dataclasses import replace
 from urllib.parse import unquote
 
 from objstore.authz.check import denial, policy_denial
+from objstore.authz.removal import expected_refusal
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
@@ -125,9 +126,11 @@ class LegacyVersions:
         return self._app(environ, start_response)
 
     def _authorize(self, environ: Environ, info: ContainerInfo) -> None:
-        """Checks the client's permissions, because copies are made with the system's (CVE-2015-1856). Raises
-        _Refused."""
-        denied = denial(Request(environ), info.write_acl)
+        """Checks the client's permissions, because copies are made with the system's (CVE-2015-1856).
+
+        The removal check runs too, so that a refused write leaves the archive unchanged. Raises _Refused.
+        """
+        denied = denial(Request(environ), info.write_acl) or expected_refusal(environ)
         if denied is not None:
             raise _Refused(denied)
 

@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote
 
 from objstore.authz.check import denial, side_effect_denial
+from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, requested_version, sets_expiry
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, is_true
@@ -70,7 +71,7 @@ CURRENT_ID = "X-Object-Current-Version-Id"
 VERSIONS_SYMLINK = "x-object-sysmeta-versions-symlink"
 _ALLOW_RESERVED_KEY = "HTTP_X_BACKEND_ALLOW_RESERVED_NAMES"
 _LINK_KEYS = (keys.CONDITION, "HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
-_NOT_STORED = (HTTPStatus.BAD_REQUEST, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.CONFLICT)
+_NOT_STORED = (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN, HTTPStatus.PRECONDITION_FAILED, HTTPStatus.CONFLICT)
 _OBJECT_STATUSES = frozenset(
     {
         HTTPStatus.OK,
@@ -278,7 +279,7 @@ class ObjectVersions:
         version = at_version(environ, path, at)
         shown = {VERSION_ID: version_id, CURRENT_ID: current.normal if current is not None else NULL}
         hidden = environ[keys.INFO].container(environ, path.account, versions_container(path.container or ""))
-        denied = denial(Request(version), hidden.write_acl)
+        denied = denial(Request(version), hidden.write_acl) or expected_refusal(version)
         if denied is not None:
             denied.headers.update(shown)
             return denied(environ, start_response)
@@ -319,9 +320,9 @@ class ObjectVersions:
     def _authorize(self, environ: Environ, info: ContainerInfo) -> None:
         """Checks the client's permissions, because the following steps use the system's (CVE-2015-1856).
 
-        Raises VersioningRefused.
+        The removal check runs too, so that a refused write leaves no version. Raises VersioningRefused.
         """
-        denied = denial(Request(environ), info.write_acl)
+        denied = denial(Request(environ), info.write_acl) or expected_refusal(environ)
         if denied is not None:
             raise VersioningRefused(denied)
 

@@ -18,6 +18,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from objstore.authz.check import denial
+from objstore.authz.removal import REMOVAL_HEADER, expected_refusal
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import is_true
 from objstore.core.info import ContainerInfo
@@ -163,12 +164,15 @@ class S3ObjectVersions:
         if is_enabled(info):
             response = self._forward(environ, path, info)
             return _with_version(response, response.headers.get(VERSION_ID.lower(), ""), is_marker=_is_done(response))
-        denied = denial(Request(environ), info.write_acl)
+        denied = denial(Request(environ), info.write_acl) or expected_refusal(environ)
         if denied is not None:
             raise VersioningRefused(denied)
         before = self._versions.current(environ, path)
         at = self._versions.store_marker(environ, path, is_null=True)
         response = call(self._app, {**environ, "HTTP_X_TIMESTAMP": following(at).internal})
+        if REMOVAL_HEADER in response.headers:
+            self._versions.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
+            return response
         if _is_done(response) and not before.is_plain:
             self._remove_null(environ, path, but=at)
         return _with_version(response, NULL, is_marker=_is_done(response))
@@ -202,12 +206,17 @@ class S3ObjectVersions:
     def _denial(
         self, environ: Environ, path: ClientPath, info: ContainerInfo, at: Timestamp | None
     ) -> SubResponse | None:
-        """Returns a denial, or None. A version is authorized by the rules of the container in which it is stored."""
+        """Returns the refusal of a version's deletion, or None.
+
+        A version is authorized by the rules of the container in which it is stored. The removal check runs here too,
+        because the previous version is made current before the DELETE is sent.
+        """
         if at is None:
-            denied = denial(Request(environ), info.write_acl)
+            denied = denial(Request(environ), info.write_acl) or expected_refusal(environ)
         else:
             hidden = environ[keys.INFO].container(environ, path.account, versions_container(path.container or ""))
-            denied = denial(Request(at_version(environ, path, at)), hidden.write_acl)
+            version = at_version(environ, path, at)
+            denied = denial(Request(version), hidden.write_acl) or expected_refusal(version)
         return call(denied, environ) if denied is not None else None
 
     def _promote_previous(self, environ: Environ, path: ClientPath, at: Timestamp | None, *, is_marker: bool) -> None:
