@@ -14,6 +14,8 @@ from urllib.parse import quote
 from objstore.core.errors import BadRequest, InvalidName
 
 RESERVED = "\0"
+VERSIONS_PREFIX = f"{RESERVED}versions{RESERVED}"
+"""Precedes the name of a container in the name of the hidden container of its versions."""
 SYSTEM_ACCOUNT = "."
 """The prefix of the system's own accounts, whose rows may name any object of any account."""
 SHARDS_PREFIX = ".shards_"

@@ -13,7 +13,7 @@ import re
 
 from objstore.authz.operation import NULL_VERSION_MARK
 from objstore.core.errors import BadRequest
-from objstore.core.names import RESERVED, quoted
+from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 
 VERSION_ID = "X-Object-Version-Id"
@@ -33,7 +33,7 @@ AFTER_IDS = ":"
 
 
 def versions_container(container: str) -> str:
-    return f"{RESERVED}versions{RESERVED}{container}"
+    return VERSIONS_PREFIX + container
 
 
 def version_name(obj: str, at: Timestamp) -> str:

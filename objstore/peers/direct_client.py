@@ -1,6 +1,6 @@
 """Listings and deletions that daemons send directly to storage servers, without a proxy.
 
-Every call is one request to a server's replication address, and failures are returned as values. See
+Requests go to the servers' replication addresses, and failures are returned as values. See
 doc/formats/servers.md.
 """
 
@@ -82,6 +82,12 @@ class DirectClient:
             return _page(response)
         except (ValueError, TypeError, KeyError, RecursionError):
             return NO_RESPONSE
+
+    def heads(self, nodes: Sequence[ReplicaLocation], partition: int, path: str, headers: Headers = ()) -> list[Reply]:
+        """Sends a HEAD to several replicas at once, and returns the responses that are a success or 404."""
+        responses = self._client.ask_all(nodes, "HEAD", quoted(f"/{partition}{path}"), headers)
+        replies = [each for each in responses if isinstance(each, Reply)]
+        return [each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND]
 
     def delete(self, node: ReplicaLocation, partition: int, path: str, headers: Headers) -> int:
         """Returns the status of a DELETE, or NO_RESPONSE. `path` is /account/container[/object], as text."""

@@ -4,6 +4,10 @@ A job deletes a share of one container's objects, and the container itself once 
 DELETE with the current time, so repeating it is harmless, and an unavailable node receives it by replication. Work that
 fails, because a node is down or a container has new objects, waits for the next pass. The replicators remove the
 databases. See doc/formats/servers.md.
+
+The reaper does not use the proxy, so it runs the removal check itself (authz/removal.py). It needs no conditional
+write, because clients cannot change the objects of a deleted account. A protected object keeps its container, and the
+parts of multipart uploads stay until their guarded bucket is gone.
 """
 
 from __future__ import annotations
@@ -16,11 +20,15 @@ from dataclasses import dataclass, field
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.reap_plan import is_ours, shared_out
 from objstore.account.passes.reap_settings import AccountReaperSettings
+from objstore.authz.removal import RULES, ObjectRemoval, check_removal, is_guarded
 from objstore.config.settings import reads
 from objstore.consistency.quorum import majority
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
-from objstore.core.policy import Policies
+from objstore.core.info import ContainerInfo
+from objstore.core.names import VERSIONS_PREFIX
+from objstore.core.policy import Policies, Policy
+from objstore.core.uploads import bucket_of
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.account.reaper_queries import containers_of, deleted_account
@@ -34,6 +42,8 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.wire.account_update import OVERRIDE_DELETED
+from objstore.wire.container_info import decode
+from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
 from objstore.wire.update_targets import ACCOUNT, CONTAINER, encode, targets_of
 
@@ -233,13 +243,18 @@ class AccountReaper:
                 "account=%r container=%r policy=%d: unknown storage policy", job.account, job.container, policy_index
             )
             return len(names)
+        guarded = self._guarded_infos(job.account, job.container)
+        if guarded is None or self._may_hold_protected_parts(job):
+            counts["objects_remaining"] += len(names)
+            return len(names)
         waiting = iter(names)
         failed = 0
 
         def work() -> None:
             nonlocal failed
             for name in waiting:
-                is_gone = self._delete_object(job, name, policy.ring_name, policy.index)
+                may_go = not guarded or self._may_remove(job, name, policy, guarded)
+                is_gone = may_go and self._delete_object(job, name, policy.ring_name, policy.index)
                 counts["objects_deleted" if is_gone else "objects_remaining"] += 1
                 failed += not is_gone
 
@@ -251,6 +266,36 @@ class AccountReaper:
             for task in tasks:
                 task.kill()
         return failed
+
+    def _may_hold_protected_parts(self, job: ReapContainerJob) -> bool:
+        """Returns whether the container has the multipart parts of a guarded bucket that may still have objects."""
+        bucket = bucket_of(job.container)
+        for container in () if bucket is None else (bucket, VERSIONS_PREFIX + bucket):
+            infos = self._guarded_infos(job.account, container)
+            if infos is None or any(info.exists for info in infos):
+                return True
+        return False
+
+    def _guarded_infos(self, account: str, container: str) -> list[ContainerInfo] | None:
+        """Returns the info of each replica by which the container is guarded, or None if too few have responded."""
+        if not RULES:
+            return []
+        nodes, partition = self._primaries_of("container", account, container)
+        replies = self.peers.heads(nodes, partition, f"/{account}/{container}")
+        if len(replies) < majority(len(nodes)):
+            return None
+        infos = [decode(reply.status, reply.headers) for reply in replies]
+        return [info for info in infos if is_guarded(account, container, info)]
+
+    def _may_remove(self, job: ReapContainerJob, name: str, policy: Policy, infos: Sequence[ContainerInfo]) -> bool:
+        """Returns whether every primary has responded, and none has a copy of the object that a rule protects."""
+        names = job.account, job.container, name
+        nodes, partition = self._primaries_of(policy.ring_name, *names)
+        headers = [of_policy(policy.index), (title(OPEN_EXPIRED), "true")]
+        replies = self.peers.heads(nodes, partition, "/" + "/".join(names), headers)
+        copies = [reply.headers for reply in replies if reply.is_success]
+        removals = (ObjectRemoval(names, info, policy.index, copy) for info in infos for copy in copies)
+        return len(replies) == len(nodes) and all(check_removal(each) is None for each in removals)
 
     def _delete_object(self, job: ReapContainerJob, name: str, ring_name: str, policy_index: int) -> bool:
         nodes, partition = self._primaries_of(ring_name, job.account, job.container, name)

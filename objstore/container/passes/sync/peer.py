@@ -14,6 +14,7 @@ from enum import Enum
 from itertools import cycle
 from typing import Protocol
 
+from objstore.authz.removal import REMOVAL_HEADER
 from objstore.container.passes.sync.target import SyncTarget
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
@@ -144,6 +145,9 @@ class RemoteCluster:
                 method, target.root + path + query, [*headers, *signed], body, length
             ) as response:
                 response.read_all(_RESPONSE_BYTES)
+                if REMOVAL_HEADER in response.headers:
+                    # This 403 concerns one object, and must not stop the other rows as wrong credentials do.
+                    return RowSyncResult(RowSyncStatus.FAILED, f"{method}: the remote cluster protects the object")
                 return response.status, response.headers
         except ServiceError as error:
             return RowSyncResult(RowSyncStatus.AWAY, str(error))

@@ -2,7 +2,7 @@
 
 Deleting one object through the proxy (object/passes/expire/daemon.py) costs the daemon more than it costs the servers,
 and a separate row for each object costs even more. The daemon therefore bypasses the proxy if the container is not
-sharded and all primaries of an object respond consistently:
+sharded or guarded (authz/removal.py) and all primaries of an object respond consistently:
 
 1. It checks the object on every primary, as the proxy would for X-Newest (object/passes/expire/plan.py).
 2. Every primary deletes the object, if its X-Delete-At still matches the entry.
@@ -92,7 +92,7 @@ class BatchExpirer:
     def expire(self, tasks: Mapping[ExpiryTask, int], now_s: float) -> dict[ExpiryTask, ExpiryResult]:
         """Runs the tasks and returns their results. Tasks without a result must go through the proxy.
 
-        tasks: The tasks, each with its object's policy index. Their containers must not be sharded.
+        tasks: The tasks, each with its object's policy index. Their containers must not be sharded or guarded.
         """
         located = [
             _Located.of(task, policy_index, ring, self._secrets)

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from objstore.authz.removal import REMOVAL_HEADER, is_guarded
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
 from objstore.daemon.context import DaemonContext
@@ -46,6 +47,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
+from objstore.wire.container_info import decode
 from objstore.wire.expiry_queue import ExpiryTask, task_of
 from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
@@ -246,7 +248,9 @@ class ObjectExpirer:
         return self._together.expire(located, self._now_s())
 
     def _policy_of(self, names: tuple[str, str]) -> int | None:
-        """Returns the container's policy, or None if it is unknown or the container may be sharded.
+        """Returns the container's policy, or None if it is unknown or the container may be sharded or guarded.
+
+        The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py).
 
         The result is cached for the pass. If an object is not found in that policy, it and its entry remain for the
         next pass.
@@ -254,7 +258,9 @@ class ObjectExpirer:
         if names not in self._policies:
             response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
             response.discard()
-            self._policies[names] = unsharded_policy(response.status, response.headers)
+            policy = unsharded_policy(response.status, response.headers)
+            is_batched = policy is not None and not is_guarded(*names, decode(response.status, response.headers))
+            self._policies[names] = policy if is_batched else None
         return self._policies[names]
 
     # Single objects
@@ -284,6 +290,8 @@ class ObjectExpirer:
         headers = expiration(task.at, is_unconditional=task.is_unconditional)
         response = self._client.request("DELETE", task.path, headers=headers)
         response.discard()
+        if REMOVAL_HEADER in response.headers:
+            return ExpiryResult.PROTECTED
         return result_of_delete(response.status, self._age_s(task), self._settings.reclaim_age)
 
     def _age_s(self, task: ExpiryTask) -> float:

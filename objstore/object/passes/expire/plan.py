@@ -19,6 +19,8 @@ class ExpiryResult(Enum):
     """The object has been missing for longer than reclaim_age, so the entry can be removed."""
     LATER = "missing"
     """The object is missing or its expiry has changed, so the entry stays."""
+    PROTECTED = "protected"
+    """The removal check has refused the deletion (authz/removal.py), so the entry stays."""
     FAILED = "failures"
     DELETE = "delete"
     """The object exists and has expired, so it must be deleted."""
