@@ -24,6 +24,7 @@ _REFERENCE = re.compile(rb"&#(?:x0*+([0-9a-fA-F]{1,2})|0*+([0-9]{1,2}));")
 _STAND_INS = {code: chr(_FIRST + code).encode() for code in _CODES}
 _MEANT = {_FIRST + code: code for code in range(32)}
 _BOUNDARY = re.compile(rb"[&<]")
+_CHARACTER_START = re.compile(rb"[^\x80-\xbf]")
 _SLICE_BYTES = 16 << 10
 _HAS_STAND_INS = re.compile(rb"\xef\xb7[\x90-\xaf]|&#(?:x0*fd[de]|0*6(?:49|500))", re.IGNORECASE).search
 
@@ -55,11 +56,15 @@ def restore(text: str) -> str:
 
 
 def _slices(body: bytes) -> Iterator[bytes]:
-    """Yields slices that end before a `&` or a `<`, so that no reference or character is cut in two."""
+    """Yields slices of bounded size that do not cut a reference or a character in two.
+
+    A slice ends before a `&` or a `<` if one is near, and otherwise before the first byte of any character.
+    """
     start = 0
     while start < len(body):
-        boundary = _BOUNDARY.search(body, start + _SLICE_BYTES)
-        end = len(body) if boundary is None else boundary.start()
+        end = start + 2 * _SLICE_BYTES
+        if boundary := _BOUNDARY.search(body, start + _SLICE_BYTES, end) or _CHARACTER_START.search(body, end, end + 4):
+            end = boundary.start()
         yield body[start:end]
         start = end
 
