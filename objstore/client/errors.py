@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from objstore.core.errors import DomainError
+
 
 class ClientError(Exception):
     """A failed operation. The message states what was requested and what happened."""
@@ -13,6 +15,10 @@ class RequestRefused(ClientError):
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
         self.status = status
+
+
+class ChannelError(DomainError):
+    """A request to an agent or a storage server failed. The message names the peer and the cause."""
 
 
 class Stopped(ClientError):

@@ -1,20 +1,33 @@
-"""One request and its response on a pooled connection. Retries are left to client/session.py."""
+"""The blocking HTTP client, which sends one request and reads its response. Retries are left to the caller.
+
+exchange() streams on a pooled connection, with a timeout for each socket operation. Commands use it for proxies and
+consoles. exchange_once() uses a connection of its own, with an overall deadline and a limit on the response's size.
+Nodes use it for agents (cluster/trust/channel.py) and to probe storage servers.
+"""
 
 from __future__ import annotations
 
 import http.client
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+import io
+import socket
+import ssl
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, field
 from html.parser import HTMLParser
-from typing import Protocol
+from typing import Any, Protocol
 from urllib.parse import urlsplit
 
 from objstore.client.connections import Connections
-from objstore.client.errors import ClientError
+from objstore.client.errors import ChannelError, ClientError
 from objstore.client.login import ApiRequest
+from objstore.runtime.net.listen import Address, format_address
 
 AGENT = "objstore-client"
 _REASON_CHARACTERS = 200
+_HEAD_BYTES_MAX = 1 << 18
+_SEND_BYTES = 1 << 16
 
 
 class ReplayableBody(Protocol):
@@ -91,10 +104,11 @@ def exchange(connections: Connections, question: ApiRequest, body: ReplayableBod
     Raises OSError, HTTPException or ClientError.
     """
     connection = connections.take(question.url)
-    is_cut = False
+    parts, is_cut = urlsplit(question.url), False
+    target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
     try:
         try:
-            _send(connection, question, body)
+            _send(connection, question.method, target, {"User-Agent": AGENT, **question.headers}, body)
         except (BrokenPipeError, ConnectionResetError):
             # A server that rejects a body early sends its response and closes. That response may still be readable.
             if body is None or connection.sock is None:
@@ -111,15 +125,112 @@ def exchange(connections: Connections, question: ApiRequest, body: ReplayableBod
         raise
 
 
-def _send(connection: http.client.HTTPConnection, request: ApiRequest, body: ReplayableBody | None) -> None:
-    parts = urlsplit(request.url)
-    connection.putrequest(
-        request.method, (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), skip_accept_encoding=True
-    )
-    sent = {"User-Agent": AGENT, **request.headers}
+@dataclass(frozen=True, slots=True)
+class BoundedResponse:
+    """A complete response from exchange_once(). `local_ip` is the local address of the connection."""
+
+    status: int
+    body: bytes
+    local_ip: str
+    headers: Mapping[str, str] = field(default_factory=dict)
+
+
+def exchange_once(
+    address: Address,
+    method: str,
+    target: str,
+    headers: Mapping[str, str],
+    body: bytes = b"",
+    *,
+    deadline: float,
+    body_max: int,
+    secure: Callable[[socket.socket], ssl.SSLSocket] | None = None,
+) -> BoundedResponse:
+    """Sends a request on a new connection and reads the whole response. Raises ChannelError or OSError.
+
+    deadline: The value of time.monotonic() at which TimeoutError is raised.
+    secure: Starts TLS and authenticates the peer, before anything is sent.
+    """
+    peer = format_address(address)
+    with socket.create_connection(address, _remaining_s(deadline)) as plain:
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        plain.settimeout(_remaining_s(deadline))
+        with secure(plain) if secure else nullcontext(plain) as sock:
+            connection = http.client.HTTPConnection(*address)
+            connection.sock = _BoundedSocket(sock, peer, deadline)
+            # A peer may refuse a request before it has read a large body. Its response gives the reason, if it arrives.
+            with suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+                _send(connection, method, target, {"Host": peer, "Connection": "close", **headers}, BytesBody(body))
+            return read_response(sock, peer, deadline, body_max)
+
+
+def read_response(sock: socket.socket, peer: object, deadline: float, most: int) -> BoundedResponse:
+    """Reads a response whose body may have `most` bytes. Raises ChannelError, which names `peer`, or OSError."""
+    bounded: Any = _BoundedSocket(sock, peer, deadline)  # http.client is annotated to accept only real sockets.
+    with http.client.HTTPResponse(bounded) as response:
+        try:
+            response.begin()
+            if response.length is None:
+                raise ChannelError(f"{peer}: the response has no Content-Length")
+            if response.length > most:
+                raise ChannelError(f"{peer}: the response exceeds {most} bytes")
+            bounded.allowed_bytes = response.length
+            # A 204 or 304 has no body, but http.client would read one if the response claims to be chunked.
+            body = response.read() if response.length else b""
+        except http.client.HTTPException as error:
+            raise ChannelError(f"{peer}: the response is not valid HTTP ({str(error)[:80]!r})") from None
+        return BoundedResponse(response.status, body, str(sock.getsockname()[0]), _headers(response))
+
+
+class _BoundedSocket(io.RawIOBase):
+    """A socket for http.client that enforces a deadline, so that a peer that trickles bytes cannot block the caller."""
+
+    def __init__(self, sock: socket.socket, peer: object, deadline: float) -> None:
+        self._sock, self._peer, self._deadline = sock, peer, deadline
+        self.allowed_bytes = _HEAD_BYTES_MAX
+
+    def sendall(self, data: bytes) -> None:
+        view = memoryview(data)
+        while view:
+            self._sock.settimeout(_remaining_s(self._deadline))
+            view = view[self._sock.send(view[:_SEND_BYTES]) :]
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        if not self.allowed_bytes:
+            raise http.client.HTTPException(f"headers over {_HEAD_BYTES_MAX} bytes in total")
+        self._sock.settimeout(_remaining_s(self._deadline))
+        count = self._sock.recv_into(buffer, min(len(buffer), self.allowed_bytes))
+        if not count:
+            raise ChannelError(f"{self._peer}: the connection closed before the response was complete")
+        self.allowed_bytes -= count
+        return count
+
+
+def _remaining_s(deadline: float) -> float:
+    left_s = deadline - time.monotonic()
+    if left_s <= 0:
+        raise TimeoutError
+    return left_s
+
+
+def _send(
+    connection: http.client.HTTPConnection,
+    method: str,
+    target: str,
+    headers: Mapping[str, str],
+    body: ReplayableBody | None,
+) -> None:
+    connection.putrequest(method, target, skip_host="Host" in headers, skip_accept_encoding=True)
+    sent = dict(headers)
     if body is not None:
         sent["Content-Length"] = str(body.size)
-    elif request.method in ("PUT", "POST", "COPY"):
+    elif method in ("PUT", "POST", "COPY"):
         sent["Content-Length"] = "0"
     for name, value in sent.items():
         connection.putheader(name, value.encode("utf-8", "surrogateescape"))

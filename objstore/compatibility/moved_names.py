@@ -887,9 +887,9 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.cluster.trust.channel": {
         "ANSWER_MAX": "RESPONSE_BYTES_MAX",
-        "Answer": "AgentResponse",
+        "Answer": "objstore.client.exchange:BoundedResponse",
         "Peer": "AgentPeer",
-        "answer_on": "read_response",
+        "answer_on": "objstore.client.exchange:read_response",
     },
     "objstore.cluster.trust.cluster_key": {
         "KeyRing": "ClusterKeyStore",

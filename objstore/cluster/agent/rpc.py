@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from objstore.client.exchange import BoundedResponse
 from objstore.cluster.rebalance.local_drives import DriveInspection, inspection_of
 from objstore.cluster.rebalance.messages import decode_refusal
 from objstore.cluster.state import members as members_file
@@ -19,7 +20,7 @@ from objstore.cluster.state.node_state import ClusterView, NodeState, node_state
 from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.state.ring_pack import BYTES_MAX, unpacked
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.cluster.trust.channel import AgentPeer, AgentResponse, ChannelError, exchange
+from objstore.cluster.trust.channel import AgentPeer, ChannelError, exchange
 from objstore.cluster.trust.signature import signed
 from objstore.http.status import HTTPStatus, is_success
 
@@ -39,7 +40,7 @@ _USER_MAX = 4096
 _ROUND_RESPONSE_MAX = 1 << 18
 _REPORT_MAX = 1 << 22
 
-Exchange = Callable[..., AgentResponse]
+Exchange = Callable[..., BoundedResponse]
 """A function with the signature of channel.exchange()."""
 
 
@@ -136,7 +137,7 @@ class AgentRpc:
         *,
         timeout_s: float,
         answer_max: int = 1 << 20,
-    ) -> AgentResponse:
+    ) -> BoundedResponse:
         """Sends one signed request and returns the response, whatever its status. Raises ChannelError."""
         headers: Mapping[str, str] = signed(
             self.key(), peer.fingerprint, self.sender, method, target, body, self.now_ms()
@@ -253,7 +254,7 @@ def peer_of(member: ClusterMember) -> AgentPeer:
     return AgentPeer(member.ip, member.agent_port, member.fingerprint)
 
 
-def error_of_response(peer: AgentPeer, answer: AgentResponse) -> Exception:
+def error_of_response(peer: AgentPeer, answer: BoundedResponse) -> Exception:
     """Returns the exception for a failed response. A 409 becomes the error that the coordinator raised."""
     if answer.status == HTTPStatus.CONFLICT:
         return decode_refusal(answer.body)

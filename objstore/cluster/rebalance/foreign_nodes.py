@@ -10,17 +10,16 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import socket
 import time
 from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
 from pathlib import Path
 
+from objstore.client.errors import ChannelError
+from objstore.client.exchange import BoundedResponse, exchange_once
 from objstore.cluster.fan_out import AT_ONCE, AtOnce
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
-from objstore.cluster.trust.channel import AgentResponse, ChannelError, read_response
-from objstore.http.protocol.head import HeadError, head_bytes
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.net.listen import Address, format_address
@@ -100,16 +99,13 @@ def ring_digests(address: Address, timeout_s: float = REQUEST_TIMEOUT_S) -> Dige
     return None if response is None else parsed(response.body)
 
 
-def query_server(address: Address, request: str, timeout_s: float) -> AgentResponse | None:
+def query_server(address: Address, request: str, timeout_s: float) -> BoundedResponse | None:
     """Sends `request`, a method and a path, and returns the response if it is a 200, or else None. Blocks for
     `timeout_s` at most."""
-    deadline = time.monotonic() + timeout_s
-    headers = [("Host", format_address(address)), ("Connection", "close"), ("Content-Length", "0")]
+    (method, path), deadline = request.split(" ", 1), time.monotonic() + timeout_s
     try:
-        with socket.create_connection(address, timeout_s) as sock:
-            sock.sendall(head_bytes(f"{request} HTTP/1.1", headers))
-            response = read_response(sock, format_address(address), deadline, _RESPONSE_BYTES_MAX)
-    except (OSError, ChannelError, HeadError):
+        response = exchange_once(address, method, path, {}, deadline=deadline, body_max=_RESPONSE_BYTES_MAX)
+    except (OSError, ChannelError):
         return None
     return response if response.status == HTTPStatus.OK else None
 

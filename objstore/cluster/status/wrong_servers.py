@@ -3,17 +3,16 @@ status`."""
 
 from __future__ import annotations
 
-import socket
 import time
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from objstore.cluster.trust.channel import ChannelError, read_response
+from objstore.client.errors import ChannelError
+from objstore.client.exchange import exchange_once
 from objstore.http.client.errors import PeerError
 from objstore.http.client.peer_identity import ClusterIdentity, ProbeResponse
-from objstore.http.protocol.head import HeadError, head_bytes
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
-from objstore.runtime.net.listen import Address, format_address
+from objstore.runtime.net.listen import Address
 
 _AT_ONCE = 32
 _RESPONSE_BYTES_MAX = 1 << 16
@@ -40,16 +39,9 @@ def wrong_servers(identity: ClusterIdentity, addresses: Collection[Address], tim
 
 
 def _send(identity: ClusterIdentity, address: Address, deadline_s: float, method: str, path: str) -> ProbeResponse:
-    headers = [
-        ("Host", format_address(address)),
-        ("Connection", "close"),
-        ("Content-Length", "0"),
-        identity.header(address),
-    ]
+    headers = dict([identity.header(address)])
     try:
-        with socket.create_connection(address, max(0.001, deadline_s - time.monotonic())) as sock:
-            sock.sendall(head_bytes(f"{method} {path} HTTP/1.1", headers))
-            response = read_response(sock, format_address(address), deadline_s, _RESPONSE_BYTES_MAX)
-    except (OSError, ChannelError, HeadError) as error:
+        response = exchange_once(address, method, path, headers, deadline=deadline_s, body_max=_RESPONSE_BYTES_MAX)
+    except (OSError, ChannelError) as error:
         raise PeerError(str(error)) from None
     return ProbeResponse(response.status, response.headers, response.body)

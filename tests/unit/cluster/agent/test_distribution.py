@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from objstore.client.exchange import BoundedResponse
 from objstore.cluster.agent import distribution
 from objstore.cluster.agent.distribution import Distribution
 from objstore.cluster.agent.rpc import AgentRpc
@@ -13,7 +14,7 @@ from objstore.cluster.state.members import read
 from objstore.cluster.state.membership import Membership, NotCoordinator
 from objstore.cluster.state.node_state import NodeState
 from objstore.cluster.state.ring_install import InstalledRings, RingState
-from objstore.cluster.trust.channel import AgentResponse, ChannelError
+from objstore.cluster.trust.channel import ChannelError
 from objstore.ring.builder.file import save_builder
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save
@@ -45,7 +46,7 @@ class Nodes:
         elif target.startswith("/v1/rings"):
             state = NodeState(state.members, HOLDER, self.installed.state())
         self.state[peer.ip] = state
-        return AgentResponse(200, json.dumps(state.to_json()).encode(), "127.0.0.1")
+        return BoundedResponse(200, json.dumps(state.to_json()).encode(), "127.0.0.1")
 
 
 @pytest.fixture
@@ -88,7 +89,7 @@ def test_a_node_that_is_down_costs_its_own_answer_only(nodes):
 
 def test_a_node_that_answers_nonsense_is_a_problem_of_that_node(nodes):
     found, _ = made(nodes, 2)
-    nodes.exchange = lambda *_, **__: AgentResponse(200, b"[" * 10_000, "")
+    nodes.exchange = lambda *_, **__: BoundedResponse(200, b"[" * 10_000, "")
     found, _ = made(nodes, 3)
     facts = found.round()
     assert all("expected JSON" in node.problem for node in facts.nodes[1:])

@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from objstore.client.exchange import BoundedResponse
 from objstore.cluster.agent.rpc import AgentRpc
 from objstore.cluster.agent.succession import CoordinatorUnresponsive, Succession
 from objstore.cluster.rebalance.coordinator import RingCoordinator
@@ -13,7 +14,7 @@ from objstore.cluster.state.members import MembersError
 from objstore.cluster.state.membership import Membership, MembersRefused, NotCoordinator
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.strict_json import BadFields
-from objstore.cluster.trust.channel import AgentResponse, ChannelError
+from objstore.cluster.trust.channel import ChannelError
 from objstore.core.errors import DomainError
 from objstore.ring.builder.file import BuilderFileError
 from objstore.runtime.disk.fs import Fs
@@ -26,7 +27,7 @@ def taking_over(tmp_path, answer):
     def exchange(*_, **__):
         if isinstance(answer, Exception):
             raise answer
-        return AgentResponse(200, answer, "127.0.0.1")
+        return BoundedResponse(200, answer, "127.0.0.1")
 
     membership = Membership(tmp_path, ME, Fs(), make_members(3))
     calls = AgentRpc(lambda: bytes(32), ME, exchange)
