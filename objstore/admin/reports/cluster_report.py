@@ -12,6 +12,7 @@ from objstore.admin.reports.node_report import node_report, reason_to_json
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, overall_health, reasons
+from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.status.collect import copies_left
 from objstore.cluster.status.consistency import consistency
@@ -125,7 +126,7 @@ def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> I
     lost = {each for report in reports for each in _lost(report)}
     # Problems with the rings are already among the reasons.
     with contextlib.suppress(DomainError, ConfigError, OSError):
-        copies = tuple(copies_left(RingAdmin(directory).rings, lost))
+        copies = tuple(copies_left(RingAdmin(directory).rings, lost, strong_rings(directory)))
         yield from (_finding_here(reason, directory) for reason in reasons(ClusterSnapshot(copies=copies), 0))
 
 

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from objstore.consistency.quorum import quorum_size
+from objstore.consistency.quorum import required_replicas
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address
 
@@ -132,11 +132,13 @@ class MissingReplicas:
 
     expected: The number of replicas of a complete partition.
     short: The number of partitions, by their number of available replicas.
+    is_strong: Whether the ring has strong consistency, whose quorum is a majority.
     """
 
     ring: str
     expected: int
     short: Mapping[int, int]
+    is_strong: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,15 +226,16 @@ def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:
     return short
 
 
-def is_at_risk(left: int, expected: int) -> bool:
+def is_at_risk(left: int, expected: int, *, is_strong: bool = False) -> bool:
     """Returns whether a partition with `left` replicas is one fault away from loss, or already below its quorum."""
-    return left < expected and (left <= 1 or left < quorum_size(expected))
+    return left < expected and (left <= 1 or left < required_replicas(expected, is_strong=is_strong))
 
 
 def _replica_problems(copies: Iterable[MissingReplicas]) -> Iterator[HealthProblem]:
     for fact in copies:
         for left, count in sorted(fact.short.items()):
-            severity = ClusterHealth.DATA_AT_RISK if is_at_risk(left, fact.expected) else ClusterHealth.DEGRADED
+            at_risk = is_at_risk(left, fact.expected, is_strong=fact.is_strong)
+            severity = ClusterHealth.DATA_AT_RISK if at_risk else ClusterHealth.DEGRADED
             available = "no available replica" if not left else f"{left} of {fact.expected} replicas available"
             yield HealthProblem(
                 severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}"

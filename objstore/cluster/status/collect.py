@@ -27,6 +27,7 @@ from objstore.cluster.health.rules import (
     ReplicationSnapshot,
     copies_missing,
 )
+from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
 from objstore.config.cluster import load_cluster
@@ -103,7 +104,7 @@ def gather(
         daemon_facts,
         disks,
         tuple(fact for each in found.values() for fact in each.replication),
-        tuple(copies_left(next(iter(rings.values()), {}), lost)),
+        tuple(copies_left(next(iter(rings.values()), {}), lost, strong_rings(directory))),
         _digests_by_ring({**{node: each.digests for node, each in found.items()}, **elsewhere.digests}),
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
@@ -245,10 +246,13 @@ def _lost(
     }
 
 
-def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]) -> Iterator[MissingReplicas]:
+def copies_left(
+    rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]], strong: Collection[str] = ()
+) -> Iterator[MissingReplicas]:
     """Yields a count for each ring that has unavailable replicas.
 
-    `lost` has the form of ClusterSnapshot.lost, and may combine the values of several machines.
+    `lost` has the form of ClusterSnapshot.lost, and may combine the values of several machines. `strong` names the
+    rings that have strong consistency.
     """
     lost = frozenset(lost)
     for name, ring in rings.items():
@@ -259,7 +263,7 @@ def copies_left(rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]]
         }
         short = copies_missing(ring, unavailable)
         if short:
-            yield MissingReplicas(name, len(ring.rows), dict(short))
+            yield MissingReplicas(name, len(ring.rows), dict(short), name in strong)
 
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:

@@ -11,9 +11,9 @@ from functools import partial
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import HealthProblem
+from objstore.cluster.local.consistency_settings import configured_consistency
 from objstore.cluster.local.servers import ServerFile, scan_servers
 from objstore.cluster.status.collect import load_rings
-from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.net.listen import Address, format_address
@@ -23,7 +23,6 @@ PROBE_TIMEOUT_S = 0.4
 """The share of status's two seconds that these queries may take."""
 _AT_ONCE = 32
 _NAMED_AT_MOST = 5
-_POLICY_SECTION = "proxy-server:policy:"
 _MEANINGS = {
     STRONG: "strong: every read sees every acknowledged write",
     AVAILABLE: "available: a read may miss a recently acknowledged write",
@@ -37,9 +36,10 @@ def consistency(directory: ClusterDirectory, reasons: Iterable[HealthProblem]) -
     """
     try:
         servers = scan_servers(directory)
-        chosen, by_policy = _chosen(servers)
+        chosen, of_policies = configured_consistency(servers)
     except ConfigError:
         return []
+    by_policy = {policy.name: own for policy, own in of_policies}
     unaware = _unsupporting_servers(servers) if STRONG in (chosen, *by_policy.values()) else []
     return sentences(chosen, by_policy, unaware, reasons)
 
@@ -63,20 +63,6 @@ def sentences(
     if any(reason.what in ("ring", "votes") for reason in reasons):
         found.append("after rings are copied by hand, not guaranteed until all nodes have them and are in sync")
     return found
-
-
-def _chosen(servers: Sequence[ServerFile]) -> tuple[str, dict[str, str]]:
-    """Returns the consistency configured for the local proxy (proxy/settings.py), or in swift.conf if there is no
-    proxy. Raises ConfigError."""
-    server = next((each for each in servers if each.role == "proxy-server"), servers[0])
-    cluster = load_cluster(server.swift_dir)
-
-    def of(section: str, otherwise: str) -> str:
-        value = server.ini.pairs(section).get("consistency", otherwise).lower()
-        return value if value in _MEANINGS else STRONG if cluster.is_strong else AVAILABLE
-
-    chosen = of("app:proxy-server", "")
-    return chosen, {policy.name: of(f"{_POLICY_SECTION}{policy.index}", chosen) for policy in cluster.policies}
 
 
 def _unsupporting_servers(servers: Sequence[ServerFile]) -> list[Address]:
