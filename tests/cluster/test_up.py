@@ -12,6 +12,7 @@ import time
 
 import pytest
 
+from objstore.ring.identity import drive_label
 from objstore.runtime.net.listen import listen
 from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, Cluster, is_alive, objstore, until
@@ -182,6 +183,29 @@ def test_secrets_that_do_not_match_the_data_are_refused(cluster):
     cluster.configure_cluster("swift-hash", "swift_hash_path_suffix", "another")
     lines = start_fails(cluster)
     assert all("these secrets do not match the data" in line for line in lines)
+
+
+def hang_drive(cluster, node):
+    """Makes a drive's label a FIFO without a writer, so that reading it blocks as on a hung drive."""
+    label = cluster.device_path(node) / drive_label.DIRECTORY / "object"
+    label.parent.mkdir(exist_ok=True)
+    label.unlink(missing_ok=True)
+    os.mkfifo(label)
+
+
+def test_a_hung_drive_does_not_prevent_the_start(cluster):
+    hang_drive(cluster.init(), "n1")
+    cluster.start("--no-daemons")
+    assert cluster.status()["state"] == "ready"
+
+
+@pytest.mark.long
+def test_wrong_secrets_are_refused_beside_a_hung_drive(cluster):
+    cluster.start("--no-daemons").stop()
+    hang_drive(cluster, "n1")
+    cluster.configure_cluster("swift-hash", "swift_hash_path_suffix", "another")
+    (line,) = start_fails(cluster)
+    assert "these secrets do not match the data in" in line and "/n2/d1: " in line
 
 
 @pytest.mark.parametrize("damage", [b"", b"not a ring", None], ids=["empty", "garbage", "missing"])

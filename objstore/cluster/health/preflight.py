@@ -7,6 +7,8 @@ written. With other secrets every path would be wrong, and the cluster would app
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from objstore.cluster.local.drive_data import sampled
@@ -17,8 +19,13 @@ from objstore.config.server import CLIENT_FACING_ROLES
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.net.listen import format_address
+from objstore.runtime.process import expendable
 from objstore.wire.identity import cluster_id
+
+DRIVES_S = 3.0
+"""The deadline for all drives together, and so the time by which a hung drive delays a start or a reload."""
 
 
 def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
@@ -44,24 +51,37 @@ def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str
     """Yields a problem if some drive was written with other hash secrets and none with these.
 
     One matching drive shows that swift.conf is right. A foreign drive beside it does not prevent the start, because its
-    servers refuse it and status reports it.
+    servers refuse it and status reports it. A drive that does not respond within DRIVES_S is skipped.
     """
-    mismatch = ""
-    for drive in sorted(
+    drives = sorted(
         {path for server in servers if server.role not in CLIENT_FACING_ROLES for path in drive_paths(server)}
-    ):
-        try:
-            for file, is_ours in _evidence(drive, cluster):
-                if is_ours:
-                    return
-                mismatch = mismatch or f"{drive}: {file.relative_to(drive)}"
-        except OSError:
-            continue  # Status and doctor report a drive that cannot be read.
+    )
+    # The threads run in another process, because the supervisor must have none when it forks.
+    mismatch = expendable.result_of(partial(_mismatch, drives, cluster))
     if mismatch:
         yield (
             f"{cluster.swift_dir / 'swift.conf'}: [swift-hash]: these secrets do not match the data in {mismatch} was "
             "written with other secrets; restore the old swift.conf, or mount the right drive there"
         )
+
+
+def _mismatch(drives: list[Path], cluster: Cluster) -> str:
+    """Returns "drive: file" for a file that was written with other secrets, or "" if none was or a drive matches."""
+    found = call_with_timeout({drive: partial(_inspect, drive, cluster) for drive in drives}, DRIVES_S).values()
+    if any(is_ours for is_ours, _ in found):
+        return ""
+    return next((foreign for _, foreign in found if foreign), "")
+
+
+def _inspect(drive: Path, cluster: Cluster) -> tuple[bool, str]:
+    """Returns whether any evidence on a drive matches the secrets, and the first file that does not, or ""."""
+    foreign = ""
+    with suppress(OSError):  # Status and doctor report a drive that cannot be read.
+        for file, is_ours in _evidence(drive, cluster):
+            if is_ours:
+                return True, foreign
+            foreign = foreign or f"{drive}: {file.relative_to(drive)}"
+    return False, foreign
 
 
 def _evidence(drive: Path, cluster: Cluster) -> Iterator[tuple[Path, bool]]:
