@@ -18,6 +18,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.drive_state import inspect_drive
 from objstore.cluster.local.identity import places_of
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, scan_servers
+from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.messages import usage_of, usage_to_json
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
@@ -92,9 +93,13 @@ class LocalDrives:
         return total
 
     def prepare(self, drive: str, *, may_have_data: bool) -> None:
-        """Prepares a drive for use. With `may_have_data`, it may hold data of this cluster. Raises DriveError or
-        OSError."""
+        """Prepares a drive for use. With `may_have_data`, it may hold data of this cluster. Raises
+        ChangeRefused, DriveError or OSError."""
         server, path = self._server(), self.path(drive)
+        places = [places_of(each).current for each in self._servers()]
+        # The plan refuses this too, but a console prepares without planning, and the steps below erase the sync state.
+        if any(drive in each.own_names for each in places):
+            raise ChangeRefused(f"{self.node}/{drive} is already in the rings; choose another drive")
         if server.settings.mount_check and not os.path.ismount(path):
             raise DriveError(
                 f"{path}: nothing is mounted there; mount the drive first, or set mount_check = no in {server.ini.path}"
@@ -110,18 +115,13 @@ class LocalDrives:
         check_data(
             NodeDrives(path.parent, (drive,), server.settings.mount_check), load_cluster(server.swift_dir).secrets
         )
-        places = [places_of(each).current for each in self._servers()]
-        # A drive that is in the rings at this very place keeps its labels; the plan refuses to add it again.
-        is_new = not any(drive in each.own_names for each in places)
-        if is_new:
-            check_unused(path, partial(_is_in_use, places, may_have_data))
+        check_unused(path, partial(_is_in_use, places, may_have_data))
         if self.left_on([drive]) and not may_have_data:
             raise DriveError(
                 f"{path}: already holds partitions, which could bring back deleted objects; empty it, or use "
                 "--keep-data if it left the rings less than reclaim_age (a week) ago"
             )
-        if is_new:
-            remove_labels(Fs(), path)
+        remove_labels(Fs(), path)
         mark_stale(Fs(), path)
 
     def path(self, drive: str) -> Path:

@@ -1,7 +1,10 @@
 """Changes of drives by the console's API: nothing before its plan was seen, and the same as by `objstore drive`."""
 
+import shutil
+
 import pytest
 
+from objstore.consistency import sync_state
 from objstore.ring.formats.ring_file import load
 
 NEW = {"action": "add", "node": "n1", "drive": "d2"}
@@ -49,3 +52,15 @@ def test_what_is_no_change_is_refused(ask, changed, status, text):
 @pytest.mark.parametrize("path", ["drive-plans", "drive-changes"])
 def test_the_owner_of_an_account_moves_nothing(ask, path):
     assert ask("POST", path, {**NEW, "version": 1}, user="admin:admin")[0] == 403
+
+
+@pytest.mark.parametrize("change", [{"drive": "d1"}, {"action": "replace", "drive": "d1", "by": "d1"}], ids=str)
+@pytest.mark.parametrize("may_have_data", [False, True])
+def test_a_drive_that_is_already_in_the_rings_keeps_its_sync_state(ask, directory, change, may_have_data):
+    state = directory.nodes / "n1" / "d1" / sync_state.DIRECTORY
+    shutil.rmtree(state, ignore_errors=True)
+    state.mkdir()
+    (state / "object").write_text("in sync")
+    status, response = ask("POST", "drive-changes", {**NEW, **change, "may_have_data": may_have_data, "version": 1})
+    assert {file.name: file.read_text() for file in state.iterdir()} == {"object": "in sync"}
+    assert status == 409 and "n1/d1 is already in the rings" in response["error"]
