@@ -227,7 +227,9 @@ def _print_push_result(facts: ClusterView, as_json: bool, terminal: Terminal) ->
         return FAILED if behind or facts.foreign else OK
     terminal.say(f"rings of {facts.holder} at version {facts.version}")
     for node in facts.nodes:
-        terminal.say(f"  {node.name}: {node.problem or ('rings differ' if node.name in behind else 'up to date')}")
+        # Most problems begin with the node's name, because status shows them on their own.
+        problem = node.problem.removeprefix(f"{node.name}: ").removeprefix(f"{node.name} ")
+        terminal.say(f"  {node.name}: {problem or ('rings differ' if node.name in behind else 'up to date')}")
     for note in facts.foreign:
         terminal.say(f"note: {note}")
     return FAILED if behind or facts.foreign else OK
