@@ -23,7 +23,7 @@ CODES: Mapping[str, tuple[int, str]] = {
     "BucketNotEmpty": (409, "The bucket is not empty."),
     "ConditionalRequestConflict": (409, "Another request changed the object at the same time. Try again."),
     "EntityTooLarge": (400, "The object exceeds the maximum size."),
-    "EntityTooSmall": (400, "Every part except the last must be at least 5 MiB."),
+    "EntityTooSmall": (400, "Every part except the last must have the minimum part size."),
     "ExpiredToken": (400, "The session token has expired."),
     "IllegalLocationConstraintException": (400, "This location is not available."),
     "IllegalVersioningConfigurationException": (400, "The versioning status must be Enabled or Suspended."),

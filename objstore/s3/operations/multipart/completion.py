@@ -142,7 +142,7 @@ def _check_sizes(call: S3Call, parts: Sequence[UploadedPart]) -> None:
     small = next((part for part in parts[:-1] if part.size < least), None)
     if small is not None:
         fields = {"ProposedSize": str(small.size), "MinSizeAllowed": str(least), "PartNumber": str(small.number)}
-        raise S3Error("EntityTooSmall", fields=fields)
+        raise S3Error("EntityTooSmall", f"Every part except the last must be at least {least} bytes.", fields)
     stated = call.environ.get(_OBJECT_SIZE)
     size = sum(part.size for part in parts)
     if stated is not None and stated != str(size):

@@ -602,3 +602,10 @@ def test_an_upload_of_swifts_is_given_up(s3, bucket, swifts):
 def test_a_part_number_may_be_padded():
     root = ElementTree.fromstring("<C><Part><PartNumber>000000000012</PartNumber><ETag>a</ETag></Part></C>")
     assert [part.number for part in completion.requested_parts(root)] == [12]
+
+
+def test_the_error_for_a_small_part_states_the_configured_minimum(upload):
+    upload.put(1, b"a")
+    upload.put(2, b"b")
+    reply = upload.complete()
+    assert (reply.code, reply.body) == ("EntityTooSmall", b"Every part except the last must be at least 4 bytes.")
