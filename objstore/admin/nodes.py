@@ -10,12 +10,17 @@ from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import ask_supervisor
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
+from objstore.cluster.local.servers import current_nodes
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.core.errors import DomainError
 
 
 class SingleHostCluster(DomainError):
     """The operation needs a multi-machine cluster. Here no node can join, and no other node has builders or keys."""
+
+
+class NodeRemoved(DomainError):
+    """The node cannot be started, because `objstore node remove` has taken it out of the rings."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +70,11 @@ class LocalNodes:
         self._note("node", "stop", node, *(["--kill"] if is_killed else []))
 
     def start(self, node: str) -> None:
+        if node in self.directory.node_names() and node not in current_nodes(self.directory):
+            raise NodeRemoved(
+                f"{self.directory.root}: node {node} was removed from the cluster; to bring it back, add a drive: "
+                f"objstore drive add {self.directory.root} {node} DRIVE --zone ZONE"
+            )
         ask_supervisor(self.directory, {"do": "start-node", "node": node})
         self._note("node", "start", node)
 

@@ -347,3 +347,11 @@ def test_bytes_are_measured_on_the_drives(root):
     assert len(usage.room) == 12 and all(room > 0 for room in usage.room.values())
     output = done("drive", "drain", root, "n2", "d1", "--plan")
     assert "KiB" in output and "MB/s" in output
+
+
+def test_starting_a_removed_node_explains_how_to_bring_it_back(root):
+    done("node", "remove", root, "n4", "--lost", "--yes")
+    code, _, error = objstore("node", "start", root, "n4")
+    assert code == 1 and "node n4 was removed" in error and f"objstore drive add {root} n4" in error
+    done("drive", "add", root, "n4", "d1", "--zone", 4, "--yes")
+    assert "not running" in objstore("node", "start", root, "n4")[2]
