@@ -9,7 +9,8 @@
 
 A container server sends the row while it handles a PUT or DELETE of the container, to the servers named in that request
 (update_targets.py). It sends it again later when the counts have changed, and the updater repeats unacknowledged
-updates. If all replicas of the account return 404, the container is treated as an orphan, so a wrong 404 destroys data.
+updates. If all replicas of the account return 404, Swift's updater quarantines the container as an
+orphan, so an account server must never return 404 in error. Our updater keeps the container.
 """
 
 from __future__ import annotations

@@ -349,3 +349,15 @@ def test_counts_that_come_back_after_a_report_that_some_have_heard_are_told_agai
     accounts.told.clear()
     assert run(the_pass).counts["success"] == 1
     assert sorted(accounts.counts()) == [(node, "AUTH_v/c", "0") for node in range(3)]
+
+
+def test_a_container_is_kept_and_reported_again_after_a_404_from_every_account_replica(tmp_path, clock):
+    make_container(tmp_path)
+    databases = sorted(tmp_path.rglob("*.db"))
+    accounts = Accounts(dict.fromkeys(range(3), 404))
+    the_pass = updater(tmp_path, accounts, clock)
+    assert run(the_pass).counts["failures"] == 1
+    assert databases and sorted(tmp_path.rglob("*.db")) == databases
+    accounts.statuses.clear()
+    clock.advance(61)
+    assert run(the_pass).counts["success"] == 1
