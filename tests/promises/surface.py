@@ -1,7 +1,7 @@
 """What users, scripts and files of a release may name, asked of its code: commands, options, settings, entry points,
 routes, environment variables and the Python names that its documentation gives to others.
 
-This file needs nothing but an importable objstore, so that it can ask any release that has an environment:
+This file needs nothing but an importable objstore, so it runs in the environment of any release from 85a1b8db on:
 
     CHECKOUT/.venv/bin/python tests/promises/surface.py
 
@@ -16,9 +16,11 @@ import ast
 import dataclasses
 import importlib
 import importlib.util
+import pkgutil
 import re
 import tempfile
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from importlib.metadata import distribution
 from pathlib import Path
@@ -28,17 +30,31 @@ import objstore
 from objstore.cli.main import COMMANDS
 from objstore.config import cluster, dispersion, drive_audit
 from objstore.config.factories import APP_GROUP, DAEMON_GROUP, FILTER_GROUP, installed
-from objstore.config.server import IGNORED_SWIFT_KEYS, ServerSettings
+from objstore.config.server import ServerSettings
 from objstore.config.settings import Settings
-from objstore.middleware.monitoring import healthcheck
-from objstore.middleware.monitoring.recon import ReconReports, ReconSettings
-from objstore.middleware.web import crossdomain
 from objstore.object.passes import watchers
 from objstore.object.passes.dark_data import DarkDataSettings
 from objstore.proxy import routing
-from objstore.proxy.handlers import discovery
 from objstore.proxy.settings import PolicyChoices
 from objstore.runtime.clock import SystemClock
+
+
+def _first(*names: str) -> Any:
+    """Returns the first of these modules or "module:name"s that the release has. The current name comes first."""
+    for name in names[:-1]:
+        with suppress(ImportError, AttributeError):
+            return pkgutil.resolve_name(name)
+    return pkgutil.resolve_name(names[-1])
+
+
+# Import only what every release has in the same place, and list everything that has moved here.
+IGNORED_SWIFT_KEYS = _first("objstore.config.server:IGNORED_SWIFT_KEYS", "objstore.config.server:LEFT_ALONE")
+ReconReports = _first("objstore.middleware.monitoring.recon:ReconReports", "objstore.middleware.recon:Reports")
+ReconSettings = _first("objstore.middleware.monitoring.recon:ReconSettings", "objstore.middleware.recon:ReconSettings")
+agent = _first("objstore.cluster.agent.app", "objstore.cluster.agent_app")
+crossdomain = _first("objstore.middleware.web.crossdomain", "objstore.middleware.crossdomain")
+discovery = _first("objstore.proxy.handlers.discovery", "objstore.proxy.discovery")
+healthcheck = _first("objstore.middleware.monitoring.healthcheck", "objstore.middleware.healthcheck")
 
 ROOT = Path(objstore.__file__).parents[1]
 _SECTIONS: dict[str, type[Settings]] = {
@@ -203,7 +219,6 @@ def _setting(field: dataclasses.Field[Any]) -> Offer:
 
 
 def _routes() -> Iterator[tuple[str, Offer]]:
-    agent = importlib.import_module("objstore.cluster.agent.app")
     for method, path in (*agent.ROUTES, agent._HEALTH, agent._JOIN):
         yield f"route agent {method} {path}", Offer()
     console = importlib.import_module("objstore.console.app")
