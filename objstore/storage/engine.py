@@ -1,6 +1,6 @@
 """The contract of a storage engine, through which all code outside storage/ reaches stored objects.
 
-Engine serves the requests of clients, StoredPartition serves replication and audit, and LocalReader serves a proxy on
+Engine serves the requests of clients, StoredPartition serves replication and audit, and CachedReader serves a proxy on
 the same node. Each policy has one engine (engines.py). DiskEngine (files/) stores objects as doc/formats/objects.md
 specifies, and MemoryEngine (memory/) keeps them in dictionaries, for tests. The contract suites,
 test_engine_contract.py and test_partition_contract.py, run against both.
@@ -238,7 +238,7 @@ class StoredPartition(Protocol):
         """
 
 
-class LocalReader(Protocol):
+class CachedReader(Protocol):
     """An optional capability: reads by a process other than the object server, from the kernel's caches only.
 
     A read raises OSError instead of waiting for the drive, and never changes anything.

@@ -14,7 +14,7 @@ from objstore.core.policy import FILE_ENGINE, MEMORY_ENGINE, Policies
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.engine import Engine, Engines, LocalReader, WriteSettings
+from objstore.storage.engine import CachedReader, Engine, Engines, WriteSettings
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.local_reader import CachedFileReader
 from objstore.storage.memory.engine import MemoryEngine
@@ -43,7 +43,7 @@ class _Kind:
     """The factories of one kind of engine. An optional capability is None if the engine lacks it."""
 
     engine: Callable[[EngineContext], Engine]
-    local_reader: Callable[[], LocalReader] | None = None
+    local_reader: Callable[[], CachedReader] | None = None
 
 
 def engines_for(policies: Policies, context: EngineContext) -> Engines:
@@ -55,7 +55,7 @@ def engines_for(policies: Policies, context: EngineContext) -> Engines:
     return {policy.index: made[policy.engine] for policy in policies}
 
 
-def local_readers_for(policies: Policies) -> dict[int, LocalReader]:
+def local_readers_for(policies: Policies) -> dict[int, CachedReader]:
     """Returns a reader for each policy whose engine supports local reads, by the policy's index."""
     return {policy.index: make() for policy in policies if (make := _KINDS[policy.engine].local_reader) is not None}
 

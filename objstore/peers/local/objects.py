@@ -5,7 +5,7 @@ A proxy and an object server on one node see the same files. If the kernel has a
 parsed or routed, and no other process is woken.
 
 All other reads go to the server: large bodies, conditions and ranges, objects that expire or do not exist, copies that
-look damaged or are stale, policies whose engine has no LocalReader (storage/engine.py), and anything that would wait
+look damaged or are stale, policies whose engine has no CachedReader (storage/engine.py), and anything that would wait
 for the drive (drive.py).
 """
 

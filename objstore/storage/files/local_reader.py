@@ -1,4 +1,4 @@
-"""The LocalReader of the file engine. Every write to an object adds or removes a name in its hash directory."""
+"""The CachedReader of the file engine. Every write to an object adds or removes a name in its hash directory."""
 
 from __future__ import annotations
 
