@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 MEMORY = Path("/dev/shm")
-ROOM_BYTES = 1 << 30
+ROOM_BYTES = 4 << 30
 """Several times what the tests of one process take, which remove what they leave."""
 
 
