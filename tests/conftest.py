@@ -30,6 +30,20 @@ def _patch_sockets_of_other_processes() -> None:
 green.patch_sockets = _patch_sockets_of_other_processes
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config, items):
+    """Applies the long_except marker, before -m selects tests."""
+    is_whole = not any("[" in argument for argument in config.args)
+    missing = {}
+    for item in items:
+        if marker := item.get_closest_marker("long_except"):
+            missing.setdefault(item.nodeid.partition("[")[0], set(marker.args)).discard(item.callspec.id)
+            if item.callspec.id not in marker.args:
+                item.add_marker(pytest.mark.long)
+    if is_whole and (unknown := {test: ids for test, ids in missing.items() if ids}):
+        raise pytest.UsageError(f"long_except names cases that do not exist: {unknown}")
+
+
 @pytest.fixture(scope="module", autouse=True)
 def _close_files_of_stopped_servers():
     """Servers that ran in this process keep their databases open until they are collected, and a process of this size

@@ -3,12 +3,15 @@
 import re
 import time
 
+import pytest
+
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory
 from objstore.http.wsgi.environ import ExchangeOutcome
 from tests.support.cluster import until
 
 
+@pytest.mark.long
 def test_an_administrator_sees_a_node_go_and_what_helps(operator, cluster):
     operator.sees("d1")
     with cluster.killed("n1"):

@@ -13,6 +13,7 @@ def cluster(tmp_path_factory):
         yield found
 
 
+@pytest.mark.long
 def test_a_drive_is_added_and_another_drained_until_it_is_empty(operator, cluster):
     where = cluster.directory.root
     cluster.request("PUT", "/c")

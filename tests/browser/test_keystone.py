@@ -26,6 +26,7 @@ def cluster(tmp_path_factory):
             yield made
 
 
+@pytest.mark.long
 def test_a_user_of_a_project_logs_in_and_uses_its_account(person, cluster):
     person.opens(cluster.console_url)
     person.types("Project", "photos")

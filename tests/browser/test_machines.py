@@ -27,6 +27,7 @@ def daemons_of(operator, node):
     return text
 
 
+@pytest.mark.long
 def test_a_machine_joins_gets_a_drive_and_is_named_when_it_does_not_answer(operator, machines, cluster):
     operator.presses("Add a node")
     operator.sees("objstore node token")

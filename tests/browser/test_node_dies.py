@@ -15,6 +15,7 @@ def cluster(tmp_path_factory):
         yield found
 
 
+@pytest.mark.long
 def test_a_folder_and_a_large_file_arrive_while_a_node_dies(owner, ask, cluster, tmp_path):
     folder, film = tmp_path / "trip", tmp_path / "film"
     folder.mkdir()

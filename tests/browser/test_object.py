@@ -53,6 +53,7 @@ def test_metadata_of_the_owner_is_shown(owner, opens):
     owner.sees("<i>blau</i> für alle")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "kind"), [("sound.wav", "audio"), ("film.webm", "video")])
 def test_sounds_and_films_have_a_player(owner, opens, name, kind):
     opens(name, WAV, Content_Type=f"{kind}/x")
@@ -62,6 +63,7 @@ def test_sounds_and_films_have_a_player(owner, opens, name, kind):
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_a_document_has_a_frame_from_the_storage_api(owner, opens, cluster):
     opens("a.pdf", b"%PDF-1.4\n", Content_Type="application/pdf")
     frame = "return (document.querySelector('dialog iframe[title=Preview]') || {}).src"
@@ -69,6 +71,7 @@ def test_a_document_has_a_frame_from_the_storage_api(owner, opens, cluster):
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, ask):
     opens("o", b"x", X_Object_Meta_Colour="blue", Content_Disposition="inline", Cache_Control="no-cache")
     owner.presses("Expire")
@@ -104,6 +107,7 @@ def test_an_earlier_version_is_restored(owner, ask):
     until(lambda: "Earlier versions" not in owner.page(), "the dialog is closed")
 
 
+@pytest.mark.long
 def test_a_shared_link_is_good_in_the_browser_of_somebody_else(owner, opens, cluster, stranger):
     opens("größe.txt", b"shared")
     owner.presses("Share")
@@ -133,6 +137,7 @@ def test_tags_are_added_changed_and_removed_and_the_command_is_shown(owner, open
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_no_more_tags_than_the_cluster_takes(owner, opens, ask):
     opens("o", b"x")
     ask("POST", "/c", json.dumps({str(number): "" for number in range(9)}).encode(), query="?tags-of=o")
@@ -144,6 +149,7 @@ def test_no_more_tags_than_the_cluster_takes(owner, opens, ask):
     assert owner.runs(is_over)
 
 
+@pytest.mark.long
 def test_who_may_do_what_is_told_with_the_rule(owner, opens, ask):
     opens("o", b"x")
     ask("POST", "/c", headers={"X-Container-Read": "family:bob"})
@@ -154,6 +160,7 @@ def test_who_may_do_what_is_told_with_the_rule(owner, opens, ask):
     owner.sees("objstore access c/o family:bob")
 
 
+@pytest.mark.long
 def test_the_commands_that_do_the_same_are_shown(owner, opens):
     opens("a b", b"x")
     owner.sees("objstore cp 'objstore:c/a b' .")

@@ -73,6 +73,7 @@ def test_a_container_is_made_filled_and_deleted_by_its_name(owner, ask, tmp_path
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_a_container_that_keeps_versions_is_deleted_with_them(owner, ask):
     ask("PUT", "/c", headers={"X-Versions-Enabled": "true"})
     for name in ("a", "b"):
@@ -115,6 +116,7 @@ def test_a_folder_that_is_dropped_arrives_with_its_paths_and_replaces_nothing_un
     assert ask("GET", "/c/trip/b.txt")[2] == b"new"
 
 
+@pytest.mark.long
 def test_a_file_that_is_dropped_beside_a_container_does_not_take_the_place_of_the_page(owner, tmp_path):
     (tmp_path / "astray.txt").write_text("astray")
     owner.sees("No containers yet.")
@@ -134,6 +136,7 @@ def test_a_download_is_a_file_with_the_bytes_and_the_name(owner, ask):
     until(lambda: file.exists() and file.read_bytes() == b"contents", "it is downloaded")
 
 
+@pytest.mark.long
 def test_names_are_text_and_mean_the_object_they_name(owner, ask):
     ask("PUT", "/c")
     for name in NAMES:
@@ -149,6 +152,7 @@ def test_names_are_text_and_mean_the_object_they_name(owner, ask):
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_what_goes_wrong_behind_a_button_is_said(owner, ask):
     ask("PUT", "/c")
     owner.reloads()
@@ -158,6 +162,7 @@ def test_what_goes_wrong_behind_a_button_is_said(owner, ask):
     owner.sees("The item no longer exists.")
 
 
+@pytest.mark.long_except("markup")
 @pytest.mark.parametrize("name", [*NAMES[:3], "ü" * 512], ids=["markup", "quotes", "right to left", "1,024 bytes"])
 def test_a_name_is_text_wherever_it_stands(owner, ask, tmp_path, name):
     """As a container, a folder and an object; in every dialog, and among uploads."""
@@ -193,6 +198,7 @@ def test_a_name_is_text_wherever_it_stands(owner, ask, tmp_path, name):
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_a_name_with_dots_between_slashes_is_not_another_object(owner, ask):
     ask("PUT", "/c")
     for name in ("a/../b", "b"):
@@ -208,6 +214,7 @@ def test_a_name_with_dots_between_slashes_is_not_another_object(owner, ask):
     assert (ask("HEAD", "/c/a/../b")[0], ask("HEAD", "/c/b")[0]) == (404, 200)
 
 
+@pytest.mark.long
 def test_search_shows_what_begins_so_and_a_folder_is_deleted_with_all_that_is_in_it(owner, ask):
     ask("PUT", "/c")
     for name in ("apple", "apricot", "banana", "docs/1", "docs/sub/2"):
@@ -250,6 +257,7 @@ def test_a_container_is_shared_limited_and_told_to_keep_versions(owner, user, as
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_sharing_warns_when_the_bucket_name_is_taken(owner, ask, cluster):
     admin = cluster.login()
     public = {"X-Auth-Token": admin.token, "X-Container-Read": ".r:*"}
@@ -262,6 +270,7 @@ def test_sharing_warns_when_the_bucket_name_is_taken(owner, ask, cluster):
     owner.sees("Another account has an S3 bucket with this name")
 
 
+@pytest.mark.long
 def test_a_large_file_goes_in_pieces_which_are_sent_once_and_go_with_it(owner, ask, tmp_path):
     data = bytes(range(256)) * 20_000
     (tmp_path / "film").write_bytes(data)
@@ -290,6 +299,7 @@ def test_a_large_file_goes_in_pieces_which_are_sent_once_and_go_with_it(owner, a
     until(lambda: ask("GET", "/c_segments")[2] == b"", "no piece is left")
 
 
+@pytest.mark.long
 def test_an_upload_goes_on_after_a_lost_connection(owner, ask, cluster, tmp_path):
     (tmp_path / "file").write_bytes(b"x" * 100_000)
     ask("PUT", "/c")

@@ -26,6 +26,7 @@ def fill(cluster, container):
     raise AssertionError(f"no database of {container}")
 
 
+@pytest.mark.long
 def test_of_a_hundred_thousand_names_a_few_are_in_the_page_and_all_can_be_reached(owner, ask, cluster):
     container = f"many-{owner.number}"
     ask("PUT", f"/{container}")
@@ -47,6 +48,7 @@ def test_of_a_hundred_thousand_names_a_few_are_in_the_page_and_all_can_be_reache
     until(lambda: owner.names() == [f"name-09999{digit}" for digit in range(10)], "ten are found")
 
 
+@pytest.mark.long_except("360")
 @pytest.mark.parametrize("width", [360, 1280, 2560])
 def test_nothing_is_wider_than_the_screen(owner, ask, width):
     long = "x" * 250
@@ -64,6 +66,7 @@ def test_nothing_is_wider_than_the_screen(owner, ask, width):
         assert owner.runs(f"{cut}.map((each) => each.textContent)") in ([], ["y" * 1020])
 
 
+@pytest.mark.long
 def test_a_keyboard_is_enough(owner, ask):
     ask("PUT", "/c")
     for number in range(40):

@@ -44,6 +44,7 @@ def picture(rows):
     return b"P5 %d %d 255\n" % (size, size) + empty + b"".join(line * SCALE for line in lines) + empty
 
 
+@pytest.mark.long
 def test_codes_of_every_size_are_read_as_they_were_written(person, cluster, read):
     person.opens(cluster.console_url)
     for version, most in enumerate(BYTES_MAX, 1):
@@ -55,6 +56,7 @@ def test_codes_of_every_size_are_read_as_they_were_written(person, cluster, read
     assert person.driver.execute_async_script(MODULES, "x" * 2954) is None
 
 
+@pytest.mark.long
 def test_a_shared_link_can_be_read_from_the_screen(owner, ask, read):
     ask("PUT", "/c")
     ask("PUT", "/c/größe.txt", b"shared")

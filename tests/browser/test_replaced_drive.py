@@ -21,6 +21,7 @@ def partitions(page, drive):
     return found and int(found[1])
 
 
+@pytest.mark.long
 def test_a_drive_is_replaced_and_the_new_one_filled(operator, cluster):
     where = cluster.directory.root
     cluster.request("PUT", "/c")

@@ -56,6 +56,7 @@ def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown
     assert operator.complaints() == []
 
 
+@pytest.mark.long
 def test_rights_are_taken_away_and_the_group_for_lists_stays(operator, cluster):
     name = f"a-{operator.number}:ann"
     cluster.add_user(name, "k", ".admin", "friends")
@@ -90,6 +91,7 @@ def test_an_access_key_is_made_and_revoked(operator, cluster, shown):
     until(lambda: cluster.objstore("user", "secret", cluster.directory.root, key_id)[0] == 1, "it is revoked")
 
 
+@pytest.mark.long
 def test_a_user_is_found_by_a_part_of_the_name_or_by_an_access_key(operator, cluster):
     name = f"a-{operator.number}:Jürgen <i>"
     cluster.add_user(name, "k", ".admin")
@@ -103,6 +105,7 @@ def test_a_user_is_found_by_a_part_of_the_name_or_by_an_access_key(operator, clu
         operator.sees("No user or access key matches")
 
 
+@pytest.mark.long
 def test_nobody_deletes_who_they_are_logged_in_as(operator):
     operator.follows("Users")
     operator.presses("Delete cluster:admin")

@@ -95,6 +95,7 @@ def fires(promtool, directory, series, minutes, expected):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.long_except("30")
 @pytest.mark.parametrize("minutes", [30, 6 * DAY])
 def test_no_alert_in_a_healthy_cluster(promtool, tmp_path, minutes):
     fires(promtool, tmp_path, HEALTHY, minutes, ())

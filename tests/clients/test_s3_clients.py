@@ -40,6 +40,7 @@ def tree(tmp_path):
     return source
 
 
+@pytest.mark.long_except("s3cmd")
 def test_a_tree_goes_up_and_comes_back_while_a_node_dies(cluster, driver, tree, tmp_path):
     bucket, wanted = f"tree-by-{driver.name}", material.hashes(tree)
     driver.make_bucket(bucket)
@@ -52,6 +53,7 @@ def test_a_tree_goes_up_and_comes_back_while_a_node_dies(cluster, driver, tree, 
         assert material.hashes(tmp_path / "back") == wanted
 
 
+@pytest.mark.long_except("boto3", "rclone")
 def test_a_bucket_goes_with_all_that_is_in_it(driver, tmp_path):
     (tmp_path / "few").mkdir()
     for name in ("a b", "ü"):
@@ -66,6 +68,7 @@ def object_count(cluster, bucket):
     return int(cluster.request("HEAD", f"/{bucket}")[1].get("x-container-object-count", "0"))
 
 
+@pytest.mark.long
 def test_aws_copies_moves_and_signs(cluster, tmp_path):
     aws = s3.Aws(cluster, tmp_path)
     aws.make_bucket("by-aws")
@@ -79,6 +82,7 @@ def test_aws_copies_moves_and_signs(cluster, tmp_path):
     aws.remove("by-aws")
 
 
+@pytest.mark.long
 def test_aws_uploads_parts_on_connections_that_have_carried_empty_files(cluster, tmp_path):
     (tmp_path / "tree").mkdir()
     for number in range(30):
@@ -96,6 +100,7 @@ def test_aws_gets_temporary_keys(cluster, tmp_path):
     assert json.loads(aws.command.output(["sts", "get-session-token"]))["Credentials"]["SessionToken"]
 
 
+@pytest.mark.long
 def test_rclone_copies_from_one_api_to_the_other(cluster, tree, tmp_path):
     rclone = s3.Rclone(cluster, tmp_path)
     wanted = material.hashes(tree)
@@ -121,6 +126,7 @@ def test_other_sdks(cluster, tmp_path, sdk):
     )
 
 
+@pytest.mark.long
 def test_restic_backs_up_and_restores(cluster, tmp_path):
     restic = Command(
         programs({"restic": "restic"})["restic"],

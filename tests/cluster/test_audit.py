@@ -71,6 +71,7 @@ def test_damaged_copies_are_set_aside_and_replaced_while_clients_read_on(cluster
     assert "quarantined to" in cluster.logs()
 
 
+@pytest.mark.long
 def test_an_auditor_whose_place_is_damaged_begins_anew(cluster):
     disks = Disks(cluster)
     assert cluster.request("PUT", "/c/o", BODY)[0] == 201

@@ -151,6 +151,7 @@ def comes_back(machine, directory, missed):
     until(lambda: list(directory.glob(f"objects/*/*/{missed}/*.data")), "the drive has caught up", poll_s=0.5)
 
 
+@pytest.mark.long_except("everything hangs")
 @pytest.mark.parametrize(
     ("fault", "operations"),
     [

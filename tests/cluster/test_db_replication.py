@@ -137,6 +137,7 @@ def audited(request, tmp_path_factory):
         yield cluster
 
 
+@pytest.mark.long_except("overwritten-rsync")
 @pytest.mark.parametrize(
     ("damage", "audited"),
     [
@@ -180,6 +181,7 @@ def spoil(replicas, node, damage):
             os.truncate(file, 0)
 
 
+@pytest.mark.long
 def test_account_totals_are_the_sums_on_every_replica_after_one_was_away(cluster):
     replicas = Replicas(cluster, "account", ACCOUNT)
     put(cluster, "/c1", None)
@@ -199,6 +201,7 @@ def test_account_totals_are_the_sums_on_every_replica_after_one_was_away(cluster
     replicas.wait_for(["c1", "c2"])
 
 
+@pytest.mark.long
 def test_a_container_made_while_a_primary_was_away_goes_home(cluster):
     replicas = Replicas(cluster, "container", ACCOUNT, "c")
     with cluster.killed(replicas.node(0)):
@@ -209,6 +212,7 @@ def test_a_container_made_while_a_primary_was_away_goes_home(cluster):
     replicas.wait(lambda: not replicas.directory(away).exists(), "nothing is left on the handoff")
 
 
+@pytest.mark.long
 def test_a_deleted_account_is_reaped_though_a_node_was_away(tmp_path):
     cluster = made(tmp_path, policies=("gold:3", "tin:2"))
     cluster.configure("app:proxy-server", "allow_account_management", "yes")
@@ -238,6 +242,7 @@ def test_a_deleted_account_is_reaped_though_a_node_was_away(tmp_path):
         account.wait(lambda: all(map(is_deleted, account.primaries)), "every replica says that it is deleted")
 
 
+@pytest.mark.long
 def test_two_creations_with_different_policies_end_as_one(tmp_path):
     """As after a split in which both halves made the container."""
     with made(tmp_path, policies=("gold:3", "tin:2")) as cluster:

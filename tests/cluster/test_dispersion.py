@@ -50,6 +50,7 @@ def run(name, *words):
     return done.returncode, done.stdout, done.stderr
 
 
+@pytest.mark.long
 def test_copies_that_are_gone_are_missed_in_their_ring(cluster, conf):
     code, _, error = report(conf, "-j")
     assert (code, "there are no samples" in error) == (1, True)

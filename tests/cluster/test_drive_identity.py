@@ -68,7 +68,8 @@ def test_swapped_drives_are_refused_until_they_are_swapped_back(cluster):
     assert reasons(cluster, "disk") == []
 
 
-@pytest.mark.parametrize("is_labelled", [True, pytest.param(False, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("is_labelled", [True, False])
 def test_a_foreign_drive_is_left_untouched_and_an_empty_one_is_taken(cluster, foreign_drive, is_labelled):
     cluster.stop()
     drive = cluster.device_path("n1")

@@ -52,6 +52,7 @@ def count_of(cluster, name):
     return sum(report(cluster, node, "object-expirer").get("counts", {}).get(name, 0) for node in cluster.nodes)
 
 
+@pytest.mark.long
 def test_expired_objects_go_though_a_node_is_down_in_between(tmp_path):
     with make_cluster(tmp_path) as cluster:
         assert cluster.request("PUT", "/c")[0] == 201

@@ -179,6 +179,7 @@ def test_reads_and_writes_go_on_with_one_node_of_three_frozen(whole):
     site.settle("frozen", (before | during).keys())
 
 
+@pytest.mark.long_except("strong")
 @pytest.mark.parametrize("consistency", ["available", "strong"])
 def test_with_two_of_three_nodes_gone_writes_are_refused_and_nothing_acknowledged_is_lost(whole, consistency):
     site = whole(3, consistency=consistency)
@@ -205,6 +206,7 @@ def test_with_two_of_three_nodes_gone_writes_are_refused_and_nothing_acknowledge
     site.check("gone", written)
 
 
+@pytest.mark.long
 def test_with_two_of_four_nodes_gone_writes_succeed_on_handoffs(whole):
     site = whole(4, consistency="available")
     site.must((201, 202), "PUT", "/handoffs")
@@ -273,6 +275,7 @@ def statuses(site, *request, **rest):
     return {answer.status for answer in at_once(MANY, lambda: site.do(*request, **rest))}
 
 
+@pytest.mark.long
 def test_a_container_made_through_one_worker_is_seen_by_all(four_workers):
     site = four_workers
     assert statuses(site, "PUT", "/made/o", b"x") == {404}
@@ -335,6 +338,7 @@ def test_a_small_object_that_rotted_is_quarantined_and_read_from_another_replica
     assert len(site.quarantined()) == before + 1
 
 
+@pytest.mark.long_except("middle")
 @pytest.mark.parametrize("position", [0, 3 << 20, (6 << 20) - 1], ids=["first byte", "middle", "last byte"])
 def test_a_large_object_that_rotted_is_cut_or_right_and_never_wrong(whole, position):
     site = whole(3)

@@ -75,9 +75,8 @@ class Turns:
         self._holders.remove(client.number)
 
 
-@pytest.mark.parametrize(
-    ("clients", "seconds"), [(5, 8), pytest.param(100, 600, marks=pytest.mark.long)], ids=["few", "many"]
-)
+@pytest.mark.long
+@pytest.mark.parametrize(("clients", "seconds"), [(5, 8), (100, 600)], ids=["few", "many"])
 def test_clients_take_turns_while_nodes_die(cluster, clients, seconds):
     turns, is_over = Turns(), threading.Event()
 

@@ -47,6 +47,7 @@ def listings(cluster):
     return sum_of(samples(cluster), "objstore_http_requests_total", api="swift", method="GET", status="204")
 
 
+@pytest.mark.long
 def test_counters_go_on_when_workers_die_and_when_all_are_replaced(cluster):
     def ask(times):
         for _ in range(times):

@@ -77,6 +77,7 @@ def test_servers_start_serve_reload_and_stop(machine, cluster):
     assert machine.init("main", "status")[0] == 1
 
 
+@pytest.mark.long
 def test_a_daemon_once_and_in_the_background(machine):
     code, output, error = machine.init("object-updater", "once")
     assert (code, "object-updater: 0 jobs" in output, machine.pids()) == (0, True, {}), error

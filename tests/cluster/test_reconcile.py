@@ -11,6 +11,7 @@ pytestmark = pytest.mark.cluster
 PATIENCE_S = 180.0
 
 
+@pytest.mark.long
 def test_objects_of_both_halves_are_found_after_the_split(tmp_path):
     made = Cluster(tmp_path / "cluster", part_power=4, policies=("gold:3", "tin:2"), consistency="available").init()
     for daemon in ("container-replicator", "container-reconciler"):

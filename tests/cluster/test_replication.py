@@ -98,6 +98,7 @@ def put_all(cluster, count=12):
     return names
 
 
+@pytest.mark.long_except("rsync")
 def test_an_emptied_disk_becomes_whole_again(cluster):
     disks = Disks(cluster)
     names = put_all(cluster)
@@ -114,6 +115,7 @@ def test_an_emptied_disk_becomes_whole_again(cluster):
         assert hashlib.md5(body).hexdigest() == headers["etag"]
 
 
+@pytest.mark.long_except("ssync")
 def test_a_node_that_was_away_catches_up_with_every_kind_of_change(cluster):
     disks = Disks(cluster)
     kept, overwritten, posted, deleted = (f"small-{number}" for number in range(4))
@@ -135,6 +137,7 @@ def test_a_node_that_was_away_catches_up_with_every_kind_of_change(cluster):
     assert cluster.request("HEAD", f"/c/{posted}")[1]["x-object-meta-a"] == "posted"
 
 
+@pytest.mark.long_except("rsync")
 def test_what_was_written_to_a_handoff_goes_home(cluster):
     disks = Disks(cluster)
     names = [f"small-{number}" for number in range(8)]
@@ -147,6 +150,7 @@ def test_what_was_written_to_a_handoff_goes_home(cluster):
     assert all(disks.body(node, name) == b"lent" for name in names for node in disks.primaries(name))
 
 
+@pytest.mark.long_except("ssync")
 def test_a_stale_handoff_does_not_bring_back_what_was_deleted(cluster):
     disks = Disks(cluster)
     name = "small-0"
@@ -163,6 +167,7 @@ def test_a_stale_handoff_does_not_bring_back_what_was_deleted(cluster):
     assert cluster.request("GET", f"/c/{name}")[0] == 404
 
 
+@pytest.mark.long
 def test_one_pass_by_command_says_what_it_did(cluster):
     disks = Disks(cluster)
     assert cluster.request("PUT", "/c/small-0", b"x")[0] == 201

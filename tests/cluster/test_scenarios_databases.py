@@ -61,6 +61,7 @@ def overwrite(file):
 DAMAGES = [remove, cut, empty, overwrite]
 
 
+@pytest.mark.long
 def test_databases_of_an_account_are_lost_or_damaged_one_after_the_other(scene, cluster):
     """Servers hold it open: what they find is quarantined, and comes whole from another."""
     fill(scene, "of-account", 3)
@@ -117,6 +118,7 @@ def test_the_database_of_another_container_lies_in_its_place(scene, cluster):
     scene.heal()
 
 
+@pytest.mark.long
 def test_containers_are_deleted_and_made_anew_while_nodes_are_away(scene, cluster):
     for name in ("deleted", "remade"):
         fill(scene, name, 2)

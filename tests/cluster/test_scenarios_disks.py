@@ -41,6 +41,7 @@ def file_of(scene, container, name, position=0):
     return Path(place.path, "objects", str(copies.partition), copies.hash[-3:], copies.hash, data)
 
 
+@pytest.mark.long
 def test_a_disk_is_emptied_and_everything_on_it_comes_back(scene, cluster):
     """Objects, containers and the account."""
     fill(scene, "emptied")
@@ -51,6 +52,7 @@ def test_a_disk_is_emptied_and_everything_on_it_comes_back(scene, cluster):
     scene.heal()
 
 
+@pytest.mark.long
 def test_a_disk_comes_back_as_it_was_before_much_was_deleted(scene, cluster):
     """It was pulled, an empty one stood in its place, and now the old one is back: nothing old wins."""
     fill(scene, "old-disk")
@@ -123,6 +125,7 @@ def lose_metadata(file):
 SPOILT = (spoil_by_a_flipped_byte, spoil_by_cutting, spoil_by_emptying, spoil_metadata, lose_metadata)
 
 
+@pytest.mark.long
 def test_copies_rot_in_every_way_and_a_node_is_away_as_well(scene, cluster):
     fill(scene, "rot")
     for spoil in SPOILT:
@@ -140,6 +143,7 @@ def test_copies_rot_in_every_way_and_a_node_is_away_as_well(scene, cluster):
     assert len(scene.site.disks().quarantined()) >= len(SPOILT) - 1
 
 
+@pytest.mark.long
 def test_state_files_and_strangers_on_a_disk_do_no_harm(scene, cluster):
     """What daemons note for themselves is garbage, and things lie where none belong."""
     fill(scene, "garbage")

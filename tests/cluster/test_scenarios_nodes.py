@@ -98,6 +98,7 @@ def test_a_node_is_away_for_longer_than_anything_is_tried_again(scene, cluster):
     scene.heal()
 
 
+@pytest.mark.long
 def test_a_container_server_alone_stands_still(scene, cluster):
     fill(scene, "rows")
     node = scene.homes("rows")[0]

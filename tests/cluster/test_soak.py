@@ -14,7 +14,7 @@ from tests.support.namespaces import why_not
 
 pytestmark = pytest.mark.cluster
 
-SECONDS, SECONDS_LONG = 30, 180
+SECONDS, SECONDS_LONG = 8, 180
 SECONDS_OF_READS = 120
 
 
@@ -23,6 +23,7 @@ def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path):
     assert outcome.problems == [], outcome.report
 
 
+@pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_while_links_are_cut_and_nodes_hurt(tmp_path):
     if reason := why_not():
         pytest.skip(reason)

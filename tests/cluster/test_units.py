@@ -252,6 +252,7 @@ def test_every_unit_is_a_server_or_a_daemon():
     assert FILES.keys() == {AGENT, CONSOLE, *SERVERS, *DAEMONS}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", FILES)
 def test_a_unit_lets_its_command_start_work_and_stop(units, name):
     assert not units[name].problem, units[name].problem

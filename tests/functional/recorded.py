@@ -21,9 +21,13 @@ _SCOPE = load_scope()
 _POLICIES = ("gold:3", "silver:2", "ec42:3")
 
 
-def recorded_cluster(directory: Path) -> Cluster:
-    """Laid out and not yet started."""
-    cluster = Cluster(directory, policies=_POLICIES, proxy_workers=2, reads_drives=True)
+def recorded_cluster(directory: Path, *, is_replicated: bool = True) -> Cluster:
+    """Returns a cluster that is not started yet. Without is_replicated it has one node, which is much cheaper."""
+    if is_replicated:
+        cluster = Cluster(directory, policies=_POLICIES, proxy_workers=2, reads_drives=True)
+    else:
+        policies = [policy.partition(":")[0] + ":1" for policy in _POLICIES]
+        cluster = Cluster(directory, nodes=1, replicas=1, policies=policies, reads_drives=True)
     cluster.configure("app:proxy-server", "account_autocreate", "true")
     cluster.configure("app:proxy-server", "allow_account_management", "true")
     with_optional_filters(cluster)

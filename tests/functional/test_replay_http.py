@@ -7,9 +7,10 @@ from tests.functional.recorded import CASES, play, recorded_cluster, running
 pytestmark = pytest.mark.cluster
 
 
-@pytest.fixture(scope="module")
-def target(tmp_path_factory):
-    with running(recorded_cluster(tmp_path_factory.mktemp("replay") / "cluster")) as target:
+@pytest.fixture(scope="module", params=["single", pytest.param("replicated", marks=pytest.mark.long)])
+def target(request, tmp_path_factory):
+    cluster = recorded_cluster(tmp_path_factory.mktemp("replay") / "cluster", is_replicated=request.param != "single")
+    with running(cluster) as target:
         yield target
 
 
