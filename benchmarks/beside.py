@@ -1,21 +1,25 @@
-"""objstore beside another S3 server, on one machine and in turns: CPU time of all server processes for each operation.
+"""Compares objstore with another S3 server on the same machine, by the server CPU time of each operation.
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
                                 [--pids 123,456] [--no-daemons] [--only get-4k,head] [--scale 0.3] [--runs 3]
                                 [--profile]
 
-Both are sent the same requests, signed by version 4; ours is a new cluster with all its daemons (or without: on a slow
-machine they do more beside each request), and is asked the same by the Storage API, too. Of the other one count the
-processes that listen at its port, or those that are named. Where it runs on another machine, median latencies are
-compared instead. It is left with a bucket `beside-…` that can go.
+Both servers receive the same requests, signed with Signature Version 4, in alternating runs. objstore runs as a new
+cluster with all its daemons, and also receives the equivalent requests through the Swift API. --no-daemons omits the
+daemons, which on a slow machine do more work per request. The CPU time of the other server is that of the processes
+that listen on its port, or of those given with --pids. If it runs on another machine, median latencies are compared
+instead. The benchmark leaves a bucket `beside-…` on it, which can be deleted.
 
-Daemons look at what was written for a minute after it. So both servers rest after writes (--rest), and no operation
-pays for another one. The row `… and the rest after it` has all that a server has used from the first run on.
+Daemons process new writes for about a minute. Both servers therefore get an idle period after writes (--rest), so that
+no operation is charged for the work of another. The row `… including the idle period` has all the CPU time that a
+server has used since the first run of the operation.
 
-With --profile each operation is then sent to ours by S3 twice more, for a table of where its time goes: once to count
-by processes and kernel, once under py-spy, which has to be in PATH. Of small writes that counts Python alone.
+With --profile, each operation is then sent to objstore through S3 twice more, to show where its time goes: once to
+measure the shares of the processes and the kernel, and once under py-spy, which must be in PATH. For small writes,
+py-spy samples only Python code.
 
-Wanted, at most: GET of 4 KiB 0.8 times as dear, HEAD 0.9, PUT 1.0, DELETE 1.2; PUT of 64 MiB 1.2, GET 1.0; a page 0.05.
+The targets are the highest acceptable ratios of objstore's cost to the other server's: GET of 4 KiB 0.8, HEAD 0.9, PUT
+1.0, DELETE 1.2; PUT of 64 MiB 1.2, GET of 64 MiB 1.0; a listing page 0.05.
 """
 
 from __future__ import annotations
@@ -47,19 +51,25 @@ LARGE_BYTES = 64 * MIB
 ROWS = 1000
 USER = "admin:admin"
 _SETTLE_S = 0.5
-"""After a load: what the servers do behind their answers counts."""
+"""Pause after a load, so that the work that servers do after their responses is counted."""
 REST_S = 70.0
-"""Two passes of the replicators."""
+"""Long enough for two passes of the replicators."""
 PROFILED_RUNS = 5
-"""A run for the profile is as long as so many others."""
+"""A profiled run has this many times the requests of an ordinary run."""
 WRITES = ("PUT", "DELETE")
 _LISTENS = "0A"
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """targets: of a run by its number, below the bucket. before: what is uploaded first, and not measured; kept: once
-    for all runs. count: of a full run."""
+    """One measured operation.
+
+    wanted: The target ratio.
+    count: The number of requests in a full run.
+    targets: Returns the request targets below the bucket, given a run's number and request count.
+    before: Returns the objects that are uploaded before a run. The uploads are not measured.
+    kept: Objects that are uploaded once for all runs.
+    """
 
     name: str
     title: str
@@ -101,7 +111,10 @@ CASES = (
 
 
 class Api:
-    """A way to ask a server. lines: the headers of a request to a target, with a body of so many bytes or this one."""
+    """A client for one API of one server.
+
+    lines: Returns the headers of a request, given its method, its target, and either its body or the body's size.
+    """
 
     def __init__(
         self,
@@ -110,7 +123,7 @@ class Api:
         lines: Callable[[str, str, bytes, int], Mapping[str, str]],
         pids: Callable[[], Sequence[int]],
     ) -> None:
-        """pids: of the server's processes; none where it runs elsewhere."""
+        """pids: Returns the server's process ids, or none if the server runs on another machine."""
         self._address = address
         self._bucket = bucket
         self._lines = lines
@@ -121,18 +134,18 @@ class Api:
         run(self._small("PUT", [""]))
 
     def used_s(self) -> float:
-        """CPU time of the server so far."""
+        """Returns the CPU time that the server has used so far."""
         return sum(map(cpu_s, self._pids()))
 
     def prepare(self, case: Case, runs: Iterable[int], count: int) -> None:
-        """Upload what the runs with these numbers need."""
+        """Uploads the objects that the runs with these numbers need."""
         needed = [name for number in runs for name in case.before(number, count)]
         if needed := [*needed, *(name for name in case.kept if name not in self._kept)]:
             run(self._large("PUT", needed, case.size) if case.size else self._small("PUT", needed, BODY))
             self._kept.update(case.kept)
 
     def once(self, case: Case, number: int, count: int) -> tuple[float, float]:
-        """CPU-ms for one operation, and the median latency in ms."""
+        """Performs one run. Returns the CPU-ms per operation and the median latency in ms."""
         targets = case.targets(number, count)
         load = (
             self._large(case.method, targets, case.size) if case.size else self._small(case.method, targets, case.body)
@@ -171,7 +184,7 @@ def s3(address: tuple[str, int], user: str, key: str, pids: Callable[[], Sequenc
 
 
 def ours(cluster: Cluster) -> list[Api]:
-    """By S3, and by the Storage API."""
+    """Returns the clients for the cluster's S3 API and Swift API."""
     login, host = cluster.login(), "{}:{}".format(*cluster.address)
 
     def pids() -> Sequence[int]:
@@ -182,7 +195,7 @@ def ours(cluster: Cluster) -> list[Api]:
 
 
 def listening(port: int) -> list[int]:
-    """The processes of this machine that take connections at a port."""
+    """Returns the local processes that listen on a port."""
     sockets = set()
     for table in ("tcp", "tcp6"):
         for line in Path("/proc/net", table).read_text().splitlines()[1:]:
@@ -198,12 +211,15 @@ def _open_in(process: Path) -> set[str]:
         for descriptor in (process / "fd").iterdir():
             found.add(str(descriptor.readlink()))
     except OSError:
-        pass  # It has ended, or is somebody else's.
+        pass  # The process has exited, or belongs to another user.
     return found
 
 
 def row(case: Case, found: Sequence[Sequence[tuple[float, float]]], is_local: bool) -> str:
-    """found: of each way to ask, the peer's first, the runs. A ratio is the median of those of single turns."""
+    """Formats the table row of a case.
+
+    found: The runs of each API, with the other server first. A ratio is the median of the per-run ratios.
+    """
     peer, *others = ([run[0 if is_local else 1] for run in runs] for runs in found)
     figures = [statistics.median(peer)]
     for own in others:
@@ -212,21 +228,21 @@ def row(case: Case, found: Sequence[Sequence[tuple[float, float]]], is_local: bo
 
 
 def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace, is_local: bool) -> Iterator[str]:
-    """Its rows. ways: the peer, and ours."""
+    """Measures a case and yields its table rows. ways: The other server's API, followed by objstore's."""
     count, (peer, own, *_) = case.count_at(options.scale), ways
     before_s = peer.used_s(), own.used_s()
     found = [[way.once(case, number, count) for way in ways] for number in range(options.runs)]
     yield row(case, [*zip(*found, strict=True)], is_local)
     if case.method in WRITES:
-        time.sleep(options.rest)  # A fixed time, which is measured: another server does not say when it is through.
+        time.sleep(options.rest)  # A fixed time, because another server does not report when it has finished.
         if is_local:
             peer_ms = (peer.used_s() - before_s[0]) * 1000 / (count * options.runs)
             own_ms = (own.used_s() - before_s[1]) * 1000 / (count * options.runs * (len(ways) - 1))
-            yield f"| … and the rest after it | {peer_ms:.2f} | both: {own_ms:.2f} | {own_ms / peer_ms:.2f} | | | |"
+            yield f"| … including the idle period | {peer_ms:.2f} | both: {own_ms:.2f} | {own_ms / peer_ms:.2f} | | | |"
 
 
 def profiled(case: Case, way: Api, cluster: Cluster, options: argparse.Namespace, folder: Path) -> str:
-    """Its row in the table of shares. The runs have numbers after those that were measured."""
+    """Returns the case's row of the profile table. Its run numbers follow those of the measured runs."""
     count, pids = case.count_at(options.scale * PROFILED_RUNS), cluster.pids_by_role()
     before_s = used_s(pids)
     way.once(case, options.runs, count)
@@ -251,9 +267,9 @@ def profiled(case: Case, way: Api, cluster: Cluster, options: argparse.Namespace
 def print_profiles(
     cases: Sequence[Case], way: Api, cluster: Cluster, options: argparse.Namespace, folder: Path, stdout: TextIO
 ) -> None:
-    print("\n| operation | processes, % | kernel, % | packages, % | dearest functions, % | samples |", file=stdout)
+    print("\n| operation | processes, % | kernel, % | packages, % | top functions, % | samples |", file=stdout)
     print("|---|" + "---|" * 5, file=stdout)
-    # Reads first: replicators look at writes for a minute.
+    # Reads come first, because the replicators process writes for a minute.
     for case in sorted(cases, key=lambda case: case.method in WRITES):
         way.prepare(case, (options.runs, options.runs + 1), case.count_at(options.scale * PROFILED_RUNS))
         print(profiled(case, way, cluster, options, folder), file=stdout, flush=True)
@@ -261,17 +277,17 @@ def print_profiles(
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.beside", description=__doc__.partition("\n")[0])
-    parser.add_argument("--endpoint", required=True, type=urlsplit, help="of the other server: http://HOST:PORT")
-    parser.add_argument("--user", required=True, help="its access key")
-    parser.add_argument("--key", required=True, help="its secret key")
-    parser.add_argument("--pids", default="", help="its processes, where more belong to it than listen at the port")
-    parser.add_argument("--no-daemons", action="store_true", help="ours without them")
-    parser.add_argument("--only", default=",".join(case.name for case in CASES), help="names of operations")
-    parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run")
+    parser.add_argument("--endpoint", required=True, type=urlsplit, help="URL of the other server, as http://HOST:PORT")
+    parser.add_argument("--user", required=True, help="access key for the other server")
+    parser.add_argument("--key", required=True, help="secret key for the other server")
+    parser.add_argument("--pids", default="", help="process ids of the other server (default: those on its port)")
+    parser.add_argument("--no-daemons", action="store_true", help="run objstore without its daemons")
+    parser.add_argument("--only", default=",".join(case.name for case in CASES), help="operations to measure")
+    parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run")
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--rest", type=float, default=REST_S, metavar="SECONDS", help="after writes")
-    parser.add_argument("--profile", action="store_true", help="say where the time of ours goes, too; needs py-spy")
-    parser.add_argument("--dir", type=Path, help="where our cluster's temporary directory is made: on the same disk")
+    parser.add_argument("--rest", type=float, default=REST_S, metavar="SECONDS", help="idle period after writes")
+    parser.add_argument("--profile", action="store_true", help="also profile objstore; requires py-spy")
+    parser.add_argument("--dir", type=Path, help="parent directory of the cluster; use the other server's drive")
     return parser
 
 
@@ -280,7 +296,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     options = parser.parse_args(argv)
     address = (options.endpoint.hostname or "", options.endpoint.port or 80)
     if options.endpoint.scheme != "http":
-        parser.error("--endpoint: expected http://HOST:PORT; what TLS costs is not compared")
+        parser.error("--endpoint: expected http://HOST:PORT; the comparison does not include TLS")
     if options.profile and not shutil.which("py-spy"):
         parser.error("--profile: py-spy is not in PATH; pip install py-spy")
     pids = [int(pid) for pid in options.pids.split(",") if pid] or listening(address[1])
@@ -295,9 +311,9 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
             way.make_bucket()
             for case in cases:
                 way.prepare(case, range(options.runs), case.count_at(options.scale))
-        time.sleep(options.rest)  # So that the first operation does not pay for these uploads.
+        time.sleep(options.rest)  # The first operation must not be charged for these uploads.
         unit = "CPU-ms" if is_local else "p50 ms"
-        print(f"| operation | the other, {unit} | ours by S3 | ratio | Storage API | ratio | wanted |", file=stdout)
+        print(f"| operation | other server, {unit} | objstore S3 | ratio | Swift API | ratio | target |", file=stdout)
         print("|---|" + "---|" * 6, file=stdout)
         for case in cases:
             for line in measured(case, ways, options, is_local):

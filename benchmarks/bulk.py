@@ -1,8 +1,10 @@
-"""Archives and bulk deletion: python -m benchmarks.bulk [--files 10000] [--dir DIR] [--json]
+"""Measures archive extraction and bulk deletion.
 
-A cluster of its own (objstore up --no-daemons, four nodes, three replicas) takes a tar archive of so many files of 1
-KiB as `?extract-archive=tar` and deletes them again by one `?bulk-delete`. Printed for both: files a second, CPU-ms of
-all server processes per file, and how much the proxy's peak memory grew (MiB).
+    python -m benchmarks.bulk [--files 10000] [--dir DIR] [--json]
+
+The benchmark starts a cluster (objstore up --no-daemons, four nodes, three replicas), uploads a tar archive of 1 KiB
+files with `?extract-archive=tar`, and deletes the files with one `?bulk-delete`. For both requests it prints the files
+per second, the CPU-ms of all server processes per file, and the growth of the proxy's peak memory in MiB.
 """
 
 from __future__ import annotations
@@ -23,13 +25,13 @@ from benchmarks.large_objects import peak_kib
 from benchmarks.report import show
 from tests.support.cluster import Cluster
 
-PATIENCE_S = 600
+TIMEOUT_S = 600
 
 
 def main(argv: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.bulk", description=__doc__.partition("\n")[0])
     parser.add_argument("--files", type=int, default=10_000)
-    parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made")
+    parser.add_argument("--dir", type=Path, help="parent of the cluster's temporary directory")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args(argv)
     with tempfile.TemporaryDirectory(dir=options.dir) as folder:
@@ -46,7 +48,7 @@ def main(argv: Sequence[str]) -> int:
 def measure(cluster: Cluster, files: int) -> dict[str, dict[str, float]]:
     names = [f"dir{number % 100:02}/file{number:06}" for number in range(files)]
     login = cluster.login()
-    # So that what is measured is not the first use of everything.
+    # Warm up, so that the measurement excludes first-use costs.
     first = names[:200]
     upload(cluster, "/warm", archive(first), len(first))
     assert login.path.startswith("/v1/")
@@ -57,14 +59,14 @@ def measure(cluster: Cluster, files: int) -> dict[str, dict[str, float]]:
 
 
 def timed(cluster: Cluster, files: int, work: Callable[[], None]) -> dict[str, float]:
-    proxies, everybody = cluster.pids(role="proxy-server"), cluster.pids()
-    peak, used_s = sum(map(peak_kib, proxies)), sum(map(cpu_s, everybody))
+    proxies, servers = cluster.pids(role="proxy-server"), cluster.pids()
+    peak, used_s = sum(map(peak_kib, proxies)), sum(map(cpu_s, servers))
     started = time.monotonic()
     work()
     elapsed_s = time.monotonic() - started
     return {
         "per_s": files / elapsed_s,
-        "cpu_ms": (sum(map(cpu_s, everybody)) - used_s) * 1000 / files,
+        "cpu_ms": (sum(map(cpu_s, servers)) - used_s) * 1000 / files,
         "memory_growth_mib": (sum(map(peak_kib, proxies)) - peak) / 1024,
     }
 
@@ -86,7 +88,7 @@ def upload(cluster: Cluster, path: str, data: bytes, files: int) -> None:
 
 def delete(cluster: Cluster, paths: Sequence[str]) -> None:
     report = ask(cluster, "POST", "?bulk-delete", "\n".join(paths).encode(), {"Content-Type": "text/plain"})
-    # On a busy machine handoffs may have taken a write in place of two primaries, which then do not find it.
+    # On a busy machine, handoffs may have stored a write in place of two primaries, which then report it as not found.
     assert report["Number Deleted"] + report["Number Not Found"] == len(paths), report
 
 
@@ -95,9 +97,9 @@ def ask(
 ) -> dict[str, Any]:
     login = cluster.login()
     sent = {"X-Auth-Token": login.token, "Accept": "application/json", **(headers or {})}
-    answer = cluster.ask(method, login.path + target, sent, body, timeout_s=PATIENCE_S)
-    assert answer.status == 200, (answer.status, answer.body[:500])
-    report: dict[str, Any] = json.loads(answer.body)
+    response = cluster.ask(method, login.path + target, sent, body, timeout_s=TIMEOUT_S)
+    assert response.status == 200, (response.status, response.body[:500])
+    report: dict[str, Any] = json.loads(response.body)
     return report
 
 

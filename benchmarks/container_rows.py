@@ -1,15 +1,16 @@
-"""CPU time of one container server per object row, called in this process: no sockets, real files, fsync on.
+"""Measures the CPU time of one container server per object row: in process, without sockets, with real files and fsync.
 
     python -m benchmarks.container_rows [--dir DIR] [--rows N] [--only NAME] [--profile]
     python -m benchmarks.container_rows --arriving 200000 [--whole] [--dir DIR]
 
-What it prints is user plus system time of this process with its native threads, per row: of all (merging what is
-pending into the database is part of it), and of the cheapest twentieth, which a busy machine disturbs least. --profile
-prints where the time goes.
+The output is the user plus system time of this process and its native threads, per row. It includes merging pending
+rows into the database. The first column is the mean of the whole run. The second is the mean of the cheapest twentieth
+of the run, which is least affected by other load. --profile prints where the time goes.
 
---arriving: how long a PUT of a row takes at rest, and while another replica sends so many rows of the same container,
-and how many of those are merged a second. All in one process, names in 1,000 folders in turn. --whole: what a client
-notices of it, who puts objects into the container of a whole cluster, while one of its replicas is sent rows.
+--arriving measures the latency of a row PUT on an idle server and while another replica sends the given number of rows
+for the same container, and the number of those rows that are merged per second. Everything runs in one process, and the
+names cycle through 1,000 folders. With --whole, the benchmark instead measures the latency that a client sees when it
+uploads objects to a complete cluster while one replica of the container receives the rows.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ ROW = {
 PARTS = 20
 PUTS = 200
 PER_CALL = 8000
-"""Rows of one merge_items, as a replicator sends them to a server that is quick."""
+"""Rows per merge_items call, as a replicator sends them to a fast server."""
 FOLDERS = 1000
 PAUSE_S = 0.005
 
@@ -86,9 +87,9 @@ class Bench:
             **SENT,
             **environ,
         }
-        answer = b"".join(self.app(request, lambda status, headers: statuses.append(status)))
-        assert statuses[0][0] == "2", (statuses, answer)
-        return answer
+        response = b"".join(self.app(request, lambda status, headers: statuses.append(status)))
+        assert statuses[0][0] == "2", (statuses, response)
+        return response
 
     def fresh(self) -> str:
         self.count += 1
@@ -122,10 +123,10 @@ class Bench:
 
 
 def arriving(bench: Bench, rows: int) -> None:
-    """PUTs, one after the other, before and while rows of a replica are merged."""
+    """Measures sequential row PUTs before and while the rows of another replica are merged."""
     place = f"/sda/17/{bench.secrets.hash_path('AUTH_test', 'c')}"
     calls = _merges(rows)
-    print(f"PUT row, at rest        {_spread([_timed(bench.put) for _ in range(PUTS)])}", flush=True)
+    print(f"PUT row, idle           {_spread([_timed(bench.put) for _ in range(PUTS)])}", flush=True)
     started = time.perf_counter()
     replica = green.spawn(lambda: [bench.call("REPLICATE", place, call) for call in calls])
     took = []
@@ -135,11 +136,11 @@ def arriving(bench: Bench, rows: int) -> None:
     replica.join()
     elapsed_s = time.perf_counter() - started
     print(f"PUT row, rows arriving  {_spread(took)}")
-    print(f"{rows / elapsed_s:.0f} rows a second arrived")
+    print(f"{rows / elapsed_s:.0f} rows merged per second")
 
 
 def notice(root: Path, rows: int) -> None:
-    """Whole PUTs of 4 KiB, one after the other, before and while a replica of their container catches up."""
+    """Measures sequential object PUTs of 4 KiB before and while a replica of their container receives rows."""
     with like_a_newcomers(root) as cluster:
         own = load_cluster(cluster.directory.etc)
         account = cluster.login().path.rpartition("/")[2]
@@ -154,11 +155,11 @@ def notice(root: Path, rows: int) -> None:
         def send(node: ReplicaLocation) -> None:
             target = f"/{node.name}/{partition}/{own.secrets.hash_path(account, 'c')}"
             for call in _merges(rows):
-                answer = cluster.ask("REPLICATE", target, {}, call, address=node.replication_address)
-                assert answer.status == 202, answer
+                response = cluster.ask("REPLICATE", target, {}, call, address=node.replication_address)
+                assert response.status == 202, response
 
         put()
-        print(f"PUT, at rest            {_spread([_timed(put) for _ in range(PUTS)])}", flush=True)
+        print(f"PUT, idle               {_spread([_timed(put) for _ in range(PUTS)])}", flush=True)
         with ThreadPoolExecutor(1) as pool:
             sending = pool.submit(send, ring.primaries(partition)[0])
             took = []
@@ -169,7 +170,7 @@ def notice(root: Path, rows: int) -> None:
 
 
 def _merges(rows: int) -> list[bytes]:
-    """Calls of REPLICATE."""
+    """Returns the bodies of the REPLICATE requests that send this many rows."""
     now = Timestamp(time.time_ns() // 10_000).internal
     return [
         json.dumps(
@@ -194,11 +195,11 @@ def _timed(action: Callable[[], None]) -> float:
 def _spread(took: Sequence[float]) -> str:
     took = sorted(took)
     p50, p95 = took[len(took) // 2], took[int(len(took) * 0.95)]
-    return f"p50 {p50 * 1000:6.1f} ms, p95 {p95 * 1000:6.1f} ms, of {len(took)}"
+    return f"p50 {p50 * 1000:6.1f} ms, p95 {p95 * 1000:6.1f} ms, {len(took)} requests"
 
 
 def operations(bench: Bench, rows: int) -> Sequence[tuple[str, int, int, Callable[[], None]]]:
-    """(name, callers at once, rows of one call, what is called)."""
+    """Returns (name, concurrent callers, rows per call, action) for each operation."""
     return (
         ("PUT row, alone", 1, 1, bench.put),
         ("PUT row, 5 at once", 5, 1, bench.put),
@@ -210,7 +211,7 @@ def operations(bench: Bench, rows: int) -> Sequence[tuple[str, int, int, Callabl
 
 
 def measure(action: Callable[[], None], calls: int, at_once: int) -> tuple[float, float]:
-    """CPU seconds of a call: mean, and mean of the cheapest part."""
+    """Returns the CPU seconds per call: the overall mean, and the mean of the cheapest part of the run."""
 
     def some(count: int) -> None:
         for _ in range(count):
@@ -229,12 +230,14 @@ def measure(action: Callable[[], None], calls: int, at_once: int) -> tuple[float
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--dir", default=None, help="where the device is made")
+    parser.add_argument("--dir", default=None, help="parent of the temporary drive directory")
     parser.add_argument("--rows", type=int, default=3000)
-    parser.add_argument("--only", default="", help="operations whose name contains this")
+    parser.add_argument("--only", default="", help="measure only operations whose name contains this text")
     parser.add_argument("--profile", action="store_true")
-    parser.add_argument("--arriving", type=int, default=0, help="rows that another replica sends")
-    parser.add_argument("--whole", action="store_true", help="with --arriving: whole PUTs to a whole cluster")
+    parser.add_argument("--arriving", type=int, default=0, help="number of rows that another replica sends")
+    parser.add_argument(
+        "--whole", action="store_true", help="with --arriving: measure object PUTs to a complete cluster"
+    )
     options = parser.parse_args()
     root = Path(tempfile.mkdtemp(dir=options.dir))
     try:

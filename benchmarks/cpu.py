@@ -11,35 +11,36 @@ _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
 def cpu_s(pid: int) -> float:
-    """CPU seconds a process has used so far, all its threads together. OSError when it is gone."""
-    # The clock that clock_getcpuclockid(3) gives on Linux. /proc counts in steps of 10 ms, too coarse for a short run.
+    """Returns the CPU seconds that all threads of a process have used. Raises OSError if the process has exited."""
+    # This is the clock id that clock_getcpuclockid(3) returns on Linux. /proc counts in steps of 10 ms, which is too
+    # coarse for a short run.
     return time.clock_gettime(~pid << 3 | 2)
 
 
 def cpu_with_children_s(pid: int) -> float:
-    """As cpu_s, with what its children used that have ended."""
+    """Like cpu_s, but includes the CPU time of children that have exited."""
     return sum(_times_s(pid))
 
 
 def kernel_s(pid: int) -> float:
-    """The part of cpu_s that was the kernel's, in steps of 10 ms."""
+    """Returns the system time of a process, in steps of 10 ms."""
     return _times_s(pid)[1]
 
 
 def _times_s(pid: int) -> list[float]:
-    """User and system time, and those of children."""
-    # The second field is the name in parentheses, which may hold blanks: count from the last parenthesis.
+    """Returns the user and system time of a process, followed by those of its children."""
+    # The second field is the name in parentheses, which may contain spaces, so count from the last parenthesis.
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return [int(field) / _TICKS_PER_S for field in fields[11:15]]
 
 
 def machine_cpu_s() -> float:
-    """CPU seconds that everybody on this machine has used since it started: user, nice, system, interrupts, stolen."""
+    """Returns the CPU seconds used on this machine since boot: user, nice, system, interrupt and steal time."""
     fields = Path("/proc/stat").read_text().split("\n", 1)[0].split()
     user, nice, system, _, _, *interrupts = map(int, fields[1:9])
     return (user + nice + system + sum(interrupts)) / _TICKS_PER_S
 
 
 def by_role(pids: Mapping[str, Sequence[int]]) -> dict[str, float]:
-    """CPU seconds by role, for pids by role."""
+    """Returns the CPU seconds of each role, given the process ids of each role."""
     return {role: sum(cpu_s(pid) for pid in each) for role, each in pids.items()}

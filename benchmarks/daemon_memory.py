@@ -1,9 +1,9 @@
-"""Whether the daemons of a node keep their size: memory (PSS) of their process after some passes, and 20 passes later.
+"""Checks the daemons for memory growth: measures the PSS of their process after a warm-up and 20 passes later.
 
     python -m benchmarks.daemon_memory [--passes 20] [--objects 500]
 
-Every daemon starts a pass each second, over objects in several containers; the object auditor reads without its brakes.
-Budget: at most 5 % more.
+Every daemon starts a pass each second, over objects in several containers. The rate limits of the object auditor are
+raised. The budget is a growth of at most 5 %.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from tests.support.cluster import Cluster, like_a_newcomers, until
 
 BUDGET = 1.05
 _WARM_PASSES = 5
-_PATIENCE_S = 600.0
+_TIMEOUT_S = 600.0
 
 
 def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
@@ -66,7 +66,7 @@ def _measure(cluster: Cluster, passes: int, object_count: int, stdout: TextIO) -
 
 
 def _least(cluster: Cluster) -> int:
-    """Passes of the daemon that has made the fewest."""
+    """Returns the lowest pass count of any daemon."""
     counts = []
     for node in cluster.nodes:
         known = recon.read(recon.recon_file(cluster.directory.cache(node), DAEMONS))
@@ -75,7 +75,7 @@ def _least(cluster: Cluster) -> int:
 
 
 def _wait_for_passes(cluster: Cluster, count: int) -> None:
-    until(lambda: _least(cluster) >= count, f"{count} passes of every daemon", _PATIENCE_S, poll_s=0.5)
+    until(lambda: _least(cluster) >= count, f"{count} passes of every daemon", _TIMEOUT_S, poll_s=0.5)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,11 @@
-"""What encryption costs the proxy: python -m benchmarks.encryption [--mib N] [--json]
+"""Measures the CPU cost of encryption in the proxy.
 
-Two clusters of four nodes, one after the other in a directory of its own (TMPDIR decides where): one that stores what
-comes, one that encrypts. Printed: the proxy's CPU-ms per MiB for a PUT and a GET of N MiB, and its CPU-ms per request
-of 4 KiB, each of both clusters and the difference. The best of three runs counts; rates mean nothing on a busy machine.
+    python -m benchmarks.encryption [--mib N] [--json]
+
+The benchmark runs two clusters of four nodes in sequence, one without and one with encryption, each in a temporary
+directory below TMPDIR. It prints the proxy's CPU-ms per MiB for a PUT and a GET of N MiB, and its CPU-ms per request of
+4 KiB, for each cluster and as the difference. Each figure is the best of three runs. Throughput is not reported,
+because it is meaningless on a busy machine.
 """
 
 from __future__ import annotations
@@ -46,7 +49,7 @@ def main(argv: list[str]) -> int:
 
 
 def measure(cluster: Cluster, mib: int) -> dict[str, float]:
-    """CPU-ms of the proxy: per MiB for large bodies, per request for small ones."""
+    """Returns the proxy's CPU-ms: per MiB for large bodies, and per request for small ones."""
     assert cluster.request("PUT", "/c")[0] == 201
     pid = cluster.pids(role="proxy-server")[0]
     body, small = os.urandom(mib * MIB), os.urandom(_SMALL_BYTES)
@@ -61,7 +64,7 @@ def measure(cluster: Cluster, mib: int) -> dict[str, float]:
 
 
 def used_ms(pid: int, work: Callable[[], None]) -> float:
-    """CPU-ms that a process uses for some work; the least of several runs."""
+    """Returns the CPU-ms that a process uses for some work, as the minimum of several runs."""
 
     def once() -> float:
         before_s = cpu_s(pid)
@@ -76,9 +79,9 @@ def requests(cluster: Cluster, method: str, path: str, body: bytes | None, count
     connection = http.client.HTTPConnection(*cluster.address, timeout=60)
     for _ in range(count):
         connection.request(method, login.path + path, body, {"X-Auth-Token": login.token})
-        answer = connection.getresponse()
-        answer.read()
-        assert answer.status in (200, 201), answer.status
+        response = connection.getresponse()
+        response.read()
+        assert response.status in (200, 201), response.status
     connection.close()
 
 

@@ -1,11 +1,13 @@
-"""How long objects that expire in the same second take to leave listings and disks, and what that costs.
+"""Measures the time and CPU needed to remove objects that expire in the same second from listings and drives.
 
-python -m benchmarks.expiry [--objects 100000] [--containers 10] [--nodes 4] [--fill-rate 100]
+    python -m benchmarks.expiry [--objects 100000] [--containers 10] [--nodes 4] [--fill-rate 100]
 
-A cluster as `objstore up` makes it, with default settings. Budget: 100,000 objects in 300 s on 2 cores. CPU is user and
-system time of all of the cluster's processes, per object, from the moment of expiry on. --fill-rate: objects a second
-that the filling reaches at least; it has to end before the first one expires. --containers: of the objects; 1,000
-objects in one have as many neighbours in the queue as 10,000 in ten.
+The cluster is one that `objstore up` creates, with default settings. The budget is 100,000 objects in 300 s on 2 cores.
+CPU is the user and system time of all cluster processes per object, counted from the expiry time.
+
+--fill-rate is the lowest expected upload rate, in objects per second. The upload must finish before the objects expire.
+--containers is the number of containers over which the objects are spread. 1,000 objects in one container have as many
+neighbours in the expiry queue as 10,000 objects in ten.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from tests.support.cluster import Cluster, Login, like_a_newcomers
 
 BUDGET_S = 300.0
 BUDGET_OBJECTS = 100_000
-_PATIENCE_S = 900.0
+_TIMEOUT_S = 900.0
 
 
 def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
@@ -57,7 +59,7 @@ def _measure(cluster: Cluster, count: int, container_count: int, fill_rate: floa
             raise
     if time.time() >= expires:
         raise AssertionError(
-            f"filling is slower than {fill_rate:g} a second, say less by --fill-rate: some have expired"
+            f"objects expired during the upload, which was slower than {fill_rate:g} per second; lower --fill-rate"
         )
     print(f"filled: {count} objects in {filled_s:.0f} s", file=stdout, flush=True)
     time.sleep(max(0.0, expires - time.time()))
@@ -80,30 +82,32 @@ def _fill(cluster: Cluster, login: Login, containers: Sequence[str], count: int,
         cluster.ask("PUT", container, token)
     headers = (("Host", "benchmark"), ("X-Auth-Token", login.token), ("X-Delete-At", str(expires)))
     paths = [f"{containers[number % len(containers)]}/o{number}" for number in range(count)]
-    load = Small(cluster.address, "PUT", paths, headers, b"x" * 100, time_limit_s=_PATIENCE_S * 2)
+    load = Small(cluster.address, "PUT", paths, headers, b"x" * 100, time_limit_s=_TIMEOUT_S * 2)
     return run(load).elapsed_s
 
 
 def _until_gone(cluster: Cluster, login: Login, containers: Sequence[str], stdout: TextIO) -> float:
-    """Seconds until neither a row nor a data file is left. Counting files would take a core from the cluster for
-    seconds: they are looked for when no row is left."""
-    started = told = time.monotonic()
-    while time.monotonic() - started < _PATIENCE_S:
+    """Returns the seconds until no row and no data file is left.
+
+    Counting files would occupy a core for seconds, so files are searched for only when no row is left.
+    """
+    started = reported = time.monotonic()
+    while time.monotonic() - started < _TIMEOUT_S:
         left = _rows(cluster, login, containers)
         if not left and not _files(cluster):
             return time.monotonic() - started
-        if time.monotonic() - told > 20:
-            told = time.monotonic()
-            print(f"  after {told - started:.0f} s: {left} rows", file=stdout, flush=True)
+        if time.monotonic() - reported > 20:
+            reported = time.monotonic()
+            print(f"  after {reported - started:.0f} s: {left} rows", file=stdout, flush=True)
         time.sleep(2)
-    raise AssertionError(f"objects were still there after {_PATIENCE_S:.0f} s")
+    raise AssertionError(f"objects still exist after {_TIMEOUT_S:.0f} s")
 
 
 def _rows(cluster: Cluster, login: Login, containers: Sequence[str]) -> int:
     total = 0
     for container in containers:
-        answer = cluster.ask("HEAD", container, {"X-Auth-Token": login.token})
-        total += int(answer.header("x-container-object-count") or 0)
+        response = cluster.ask("HEAD", container, {"X-Auth-Token": login.token})
+        total += int(response.header("x-container-object-count") or 0)
     return total
 
 

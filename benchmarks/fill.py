@@ -1,10 +1,10 @@
-"""Fills the disks of a cluster that does not run, as requests would have left them, in minutes instead of hours.
+"""Fills the drives of a stopped cluster with the files that requests would have created, in minutes instead of hours.
 
     fill(ClusterDirectory(path), Contents(objects=100_000, deleted=100_000, containers=10_000))
 
-Every name is on all its primaries: objects and tombstones, their rows in containers, containers in the one account,
-which knows their counts. Suffix hashes are there, too, and what replicators remember of copies that were found equal
-(replication/in_sync_cache.py): to have them compare everything once takes longer than all the rest.
+Everything is stored on all its primaries: objects and tombstones, their rows in the containers, and the containers with
+their counts in a single account. The suffix hashes and the replicators' caches of in-sync partitions
+(replication/in_sync_cache.py) are written too, because a first full comparison would take longer than all the rest.
 """
 
 from __future__ import annotations
@@ -46,17 +46,17 @@ from objstore.storage.files.partitions import PartitionDirectories
 ACCOUNT = "AUTH_admin"
 BODY = b"0123456789abcdef" * 64
 AGE_S = 3600
-"""So long ago was everything written."""
+"""The age of all generated data."""
 _CONTENT_TYPE = "text/plain"
 _TICKS_BETWEEN = 123_457
-"""Of 10 µs, between the writes of an object and the next in a listing."""
+"""The time between the writes of adjacent objects in a listing, in ticks of 10 µs."""
 _ROWS_AT_ONCE = 10_000
 _PLACES = {"account": DEVICE, "container": DEVICE, "object": f"{DEVICE}-0"}
-"""In the names of the files in which replicators keep what they remember."""
+"""Part of the file name of each replicator's cache of in-sync partitions."""
 
 
 class HastyFs(Fs):
-    """Syncs nothing: files of a benchmark need not survive a power cut."""
+    """A file system that never syncs. The files of a benchmark need not survive a power failure."""
 
     def sync(self, fd: int) -> None:
         return None
@@ -72,7 +72,7 @@ class HastyFs(Fs):
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """objects: of 1 KiB. deleted: tombstones. Both are spread evenly over the containers."""
+    """The numbers of 1 KiB objects and of tombstones (`deleted`). Both are spread evenly over the containers."""
 
     objects: int = 0
     deleted: int = 0
@@ -80,7 +80,7 @@ class Contents:
 
 
 def fill(directory: ClusterDirectory, contents: Contents) -> None:
-    """With as many processes as there are cores."""
+    """Writes the contents, using one process per core."""
     assert contents.containers > 0, "objects are in containers"
     now = Timestamp.from_seconds(float(int(SystemClock().now().seconds) - AGE_S))
     shares = os.cpu_count() or 1
@@ -96,8 +96,10 @@ def fill(directory: ClusterDirectory, contents: Contents) -> None:
 
 
 def add_listing(directory: ClusterDirectory, name: str, names: Sequence[str]) -> None:
-    """Give the account a container whose listing has these names, in the order of their bytes, each written at a moment
-    of its own. There are no objects."""
+    """Adds a container whose listing has these names, in byte order and each with its own timestamp.
+
+    Only the rows are created, not the objects.
+    """
     now = Timestamp.from_seconds(float(int(SystemClock().now().seconds) - AGE_S))
     disks = _Disks(directory)
     etag = hashlib.md5(BODY, usedforsecurity=False).hexdigest()
@@ -117,14 +119,14 @@ def add_listing(directory: ClusterDirectory, name: str, names: Sequence[str]) ->
 
 
 def _hash(directory: ClusterDirectory, node: str) -> None:
-    """Compute the suffix hashes of a node."""
+    """Computes the suffix hashes of a node."""
     disks = _Disks(directory)
     for partition in disks.places(node).on_device(DEVICE, 0):
         disks.engines[node].hashes(DEVICE, 0, partition)
 
 
 def _agree(directory: ClusterDirectory) -> None:
-    """Have the replicators know that all copies are equal."""
+    """Records in the replicators' caches that all replicas are in sync."""
     disks = _Disks(directory)
     for kind, ring in disks.rings.items():
         stamps = {node: disks.stamps(kind, node, range(ring.partition_count)) for node in directory.node_names()}
@@ -162,7 +164,7 @@ class _Disks:
         self._body = hashlib.md5(BODY, usedforsecurity=False).hexdigest(), crc32c(BODY)
 
     def add_container(self, contents: Contents, number: int, now: Timestamp) -> None:
-        """A container with its objects."""
+        """Creates a container and its objects."""
         name, etag = f"c{number:06d}", self._body[0]
         rows = []
         for index in range(number, contents.objects, contents.containers):
@@ -185,7 +187,7 @@ class _Disks:
         self.add_database(container.KIND, (ACCOUNT, name), initialize)
 
     def add_account(self, contents: Contents, now: Timestamp) -> None:
-        """The account, when all containers are there."""
+        """Creates the account. All containers must exist already."""
         rows = []
         for number in range(contents.containers):
             live = len(range(number, contents.objects, contents.containers))
@@ -229,7 +231,7 @@ class _Disks:
         below = f"objects/{partition}/{address.suffix}/{address.hash_hex}"
         file = f"{now.internal}.{'ts' if is_deleted else 'data'}"
         for other in others:
-            # Links are as good as copies here: nobody ever writes to a file that has a name.
+            # Hard links are equivalent to copies here, because a committed file is never modified.
             target = f"{self._device('object', other)}/{below}"
             os.makedirs(target)
             os.link(f"{self._device('object', first)}/{below}/{file}", f"{target}/{file}")
@@ -237,7 +239,8 @@ class _Disks:
     def add_database(
         self, kind: DatabaseKind, names: tuple[str, ...], initialize: Callable[[sqlite3.Connection, str], None]
     ) -> None:
-        """Made once, in memory; the replicas differ in an id of always the same length."""
+        """Builds a database once, in memory, and writes it to each primary. The replicas differ only in their
+        fixed-length id."""
         digest = self._cluster.secrets.digest(*names)
         ring = self.rings[kind.server]
         partition = ring.partition(digest)
@@ -261,5 +264,5 @@ class _Disks:
 
 
 def _ports(ring: Ring) -> list[int]:
-    """In the order of the nodes' names."""
+    """Returns the ring's ports, which sort in the same order as the node names."""
     return sorted({device.port for device in ring.devices if device is not None})

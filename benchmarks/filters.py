@@ -1,12 +1,15 @@
-"""What the default pipeline costs a plain request beside the mandatory filters alone: python -m benchmarks.filters
+"""Measures the cost of the default pipeline for a plain request, compared with the mandatory filters alone.
 
     python -m benchmarks.filters [--rounds 4] [--scale 1] [--dir DIR] [--json]
 
-One cluster of its own (objstore up --no-daemons, four nodes, three replicas), whose proxy is given the one pipeline and
-the other in turn, so that whatever drifts drifts for both. Printed for GET and PUT of 4 KiB: CPU-ms per operation of
-all server processes with either, median over the rounds, and by how many percent the default one is dearer. The
-mandatory pipeline has tempauth besides, or there would be no token, and the cache, as everybody has. `concerned` is the
-default one without the filters that only hand such a request on: the most that routing around them could save.
+The benchmark starts one cluster (objstore up --no-daemons, four nodes, three replicas) and alternates the pipeline of
+its proxy, so that drift affects all pipelines equally. For GET and PUT of 4 KiB it prints the CPU-ms per operation of
+all server processes with each pipeline, as the median of the rounds, and the percentage that the default pipeline adds
+(`dearer_percent`).
+
+The mandatory pipeline also contains tempauth, which issues the token, and the cache, which every deployment has.
+`concerned` is the default pipeline without the filters that only pass such a request on. It shows the most that
+bypassing them could save.
 """
 
 from __future__ import annotations
@@ -33,8 +36,8 @@ PASSED_THROUGH = "healthcheck container_sync bulk tempurl formpost ratelimit sta
 def main(argv: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.filters", description=__doc__.partition("\n")[0])
     parser.add_argument("--rounds", type=int, default=4)
-    parser.add_argument("--scale", type=float, default=1.0, help="share of 10,000 GETs and 2,500 PUTs a round")
-    parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made")
+    parser.add_argument("--scale", type=float, default=1.0, help="fraction of 10,000 GETs and 2,500 PUTs per round")
+    parser.add_argument("--dir", type=Path, help="parent of the cluster's temporary directory")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args(argv)
     with tempfile.TemporaryDirectory(dir=options.dir) as folder:
@@ -57,7 +60,7 @@ def measure(cluster: Cluster, rounds: int, scale: float) -> dict[str, dict[str, 
     benches = [bench for bench in site.benches() if bench.name in ("get-4k", "put-4k")]
     found: dict[str, dict[str, list[float]]] = {bench.name: {name: [] for name in pipelines} for bench in benches}
     for number in range(rounds + 1):
-        # The first round warms up; the order turns round, so that neither is always the later one.
+        # The first round is a warm-up. The order alternates, so that no pipeline always runs last.
         for name in sorted(pipelines, reverse=bool(number % 2)):
             cluster.configure("pipeline:main", "pipeline", pipelines[name])
             cluster.reload()

@@ -1,13 +1,16 @@
-"""How fast the HTTP layer is by itself: python -m benchmarks.http_layer [section …] [--seconds N] [--connections N]
+"""Measures the HTTP layer in isolation.
 
-Sections (all when none is named):
-  requests   a trivial application, 4 KiB answers over 16 kept connections: requests/s, server CPU-µs per request
-  client     round trips of our pooled client against that server: requests/s, client CPU-µs per request
-  sendfile   1 GiB from the page cache to a client: GB/s, server CPU-ms/MiB
-  splice     the same through a relaying server (client.transfer to the sink): GB/s, CPU-ms/MiB of both servers
-  crowd      5,000 idle and half-sent connections: p99 of others before and during, memory and descriptors after
+    python -m benchmarks.http_layer [section …] [--seconds N] [--connections N]
 
-Servers run in processes of their own; CPU is user plus system time of the process measured. Loopback only.
+Sections (all by default):
+    requests   a trivial application, 4 KiB responses on 16 persistent connections: requests/s, server CPU-µs each
+    client     round trips of the pooled client to that server: requests/s, client CPU-µs per request
+    sendfile   1 GiB from the page cache to a client: GB/s, server CPU-ms/MiB
+    splice     the same through a relaying server (client.transfer to the sink): GB/s, CPU-ms/MiB of both servers
+    crowd      5,000 idle and half-sent connections: p99 of other clients before and during, memory and descriptors
+
+Each server runs in its own process. CPU is the user plus system time of the measured process. All traffic uses
+loopback.
 """
 
 from __future__ import annotations
@@ -47,7 +50,7 @@ def trivial(environ, start_response):
 
 class FileBody:
     def __init__(self, path: str) -> None:
-        self.file = open(path, "rb")  # Closed by close(), as WSGI has it.
+        self.file = open(path, "rb")  # Closed by close(), as WSGI specifies.
 
     def transfer(self, sink) -> None:
         sink.sendfile(self.file.fileno(), 0, FILE_BYTES)
@@ -120,7 +123,7 @@ def connect(address) -> socket.socket:
 
 
 def load(address, connections: int, seconds: float) -> tuple[int, list[float]]:
-    """Closed-loop load from this process without any HTTP library: (requests, latencies in seconds)."""
+    """Generates closed-loop load without an HTTP library. Returns the request count and the latencies in seconds."""
     poll = select.epoll()
     state: dict[int, list] = {}
     for _ in range(connections):
@@ -164,7 +167,7 @@ def requests(options) -> None:
 
 
 def client(options) -> None:
-    """Sixteen green threads, each one exchange after the other."""
+    """Measures sixteen green threads, each of which sends requests sequentially."""
     with server(trivial) as process:
         pool = ConnectionPool()
         host, port = process.address
@@ -217,7 +220,7 @@ def relay_app(address) -> Callable:
 
 
 def swallow(address) -> float:
-    """Seconds that FILE_BYTES take to arrive. MSG_TRUNC drops them in the kernel: the reader costs next to nothing."""
+    """Returns the seconds needed to receive FILE_BYTES. MSG_TRUNC discards them in the kernel at almost no cost."""
     with connect(address) as sock:
         start = time.perf_counter()
         sock.send(HEAD)
@@ -259,7 +262,10 @@ def splice(options) -> None:
 
 
 def crowd(options) -> None:
-    """Half of the crowd is idle after a request, half has sent part of a head; their deadline is beyond the run."""
+    """Measures requests while many other connections are open.
+
+    Half of those are idle after a request, and half have sent part of a request head. Their timeouts exceed the run.
+    """
     limits = ServerLimits(head_timeout_s=300, keepalive_timeout_s=300)
     with server(trivial, limits) as process:
         load(process.address, 16, 1)
@@ -272,7 +278,7 @@ def crowd(options) -> None:
         crowded_memory = process.memory_bytes()
         count, latencies = load(process.address, 16, options.seconds)
         print(
-            f"crowd: p99 {normal:.2f} ms alone, {p99_ms(latencies):.2f} ms beside {len(others):,} others "
+            f"crowd: p99 {normal:.2f} ms alone, {p99_ms(latencies):.2f} ms with {len(others):,} other connections "
             f"({count / options.seconds:,.0f}/s); {(crowded_memory - memory) / len(others) / 1024:.1f} KiB each"
         )
         for sock in others:
@@ -289,7 +295,7 @@ SECTIONS = {"requests": requests, "client": client, "sendfile": sendfile, "splic
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("sections", nargs="*", choices=[*SECTIONS, []], help="all when none is named")
+    parser.add_argument("sections", nargs="*", choices=[*SECTIONS, []], help="sections to run (default: all)")
     parser.add_argument("--seconds", type=float, default=3.0)
     parser.add_argument("--connections", type=int, default=5000)
     options = parser.parse_args()

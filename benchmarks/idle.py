@@ -1,15 +1,15 @@
-"""What a cluster costs while nobody uses it: memory (PSS) and CPU of every process; and how soon it misses a copy.
+"""Measures the memory (PSS) and CPU of every process of an idle cluster, and the time to restore a lost replica.
 
     python -m benchmarks.idle                    starts a default cluster in a temporary directory
     python -m benchmarks.idle --objects 100000 --deleted 100000 --containers 10000
-                                                 the same, full; needs 7 GB and a while until all was compared once
-    python -m benchmarks.idle DIR --seconds 60   looks at one that runs
+                                                 fills it first; needs 7 GB, and waits until it has converged
+    python -m benchmarks.idle DIR --seconds 60   measures a running cluster
     python -m benchmarks.idle --json
 
-PSS counts a page that N processes share as 1/N of a page for each (/proc/PID/smaps_rollup); CPU is user plus system
-time over the wall time of the measurement. Budgets: 700 MB and 3 % of one core, for all together, with
-daemons, empty or full. Of a full one an object's and a container's directory are removed from a disk afterwards, which
-must be back after a minute.
+PSS counts a page that N processes share as 1/N of a page for each (/proc/PID/smaps_rollup). CPU is the user plus system
+time divided by the duration of the measurement. The budgets are 700 MB and 3 % of one core for all processes including
+the daemons, whether the cluster is empty or filled. In a filled cluster, the directories of one object and one
+container are then removed from a drive. Each must be restored within a minute.
 """
 
 from __future__ import annotations
@@ -33,24 +33,24 @@ from objstore.runtime.process import control
 BUDGET_MB = 700
 BUDGET_PERCENT = 3.0
 BUDGET_BACK_S = 60.0
-# The first seconds belong to the start: pools open, caches fill, daemons make their first pass.
+# The first seconds are start-up: pools open, caches fill and the daemons make their first pass.
 _SETTLE_S = 12.0
 _SETTLE_MAX_S = 3600.0
 _BETWEEN_LOSSES_S = 110.0
-"""After a loss the patrol rests, and the files that mend it would hide the next one (replication/scrub.py)."""
+"""After a loss the scrub pauses, and the files that repair the loss would hide the next one (replication/scrub.py)."""
 _JOBS_AT_REST = {"account-replicator": 3, "container-replicator": 3, "object-replicator": 3, "container-updater": 20}
-"""Jobs of a pass, when all but a few partitions are known to be equal everywhere and accounts know their containers."""
+"""The most jobs per pass once nearly all partitions are known to be in sync and all containers are reported."""
 
 
 def pss_mb(pid: int) -> float:
     for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines():
         if line.startswith("Pss:"):
             return int(line.split()[1]) / 1024
-    raise RuntimeError(f"no Pss of process {pid}")
+    raise RuntimeError(f"cannot read the PSS of process {pid}")
 
 
 def measure(directory: Path, seconds: float) -> list[dict[str, object]]:
-    """One row per process: pid, role, node, pss_mb, cpu_percent."""
+    """Returns one row per process: pid, role, node, pss_mb, cpu_percent."""
     processes = control.send_command(directory / "run", {"do": "status"})["processes"]
     before = {row["pid"]: cpu_s(row["pid"]) for row in processes}
     begin = time.monotonic()
@@ -69,7 +69,7 @@ def measure(directory: Path, seconds: float) -> list[dict[str, object]]:
 
 
 def settle(directory: ClusterDirectory) -> float:
-    """Wait until there is nothing left to compare or to tell; how long that took."""
+    """Waits until the daemons have nothing left to compare or report. Returns the seconds that this took."""
     begin = time.monotonic()
     while time.monotonic() - begin < _SETTLE_MAX_S:
         time.sleep(_SETTLE_S)
@@ -77,18 +77,18 @@ def settle(directory: ClusterDirectory) -> float:
         passes = [(recon.read(file).get(name, {}), most) for file in files for name, most in _JOBS_AT_REST.items()]
         if all(each.get("is_complete") and each["jobs"] <= most for each, most in passes):
             return time.monotonic() - begin
-    raise SystemExit(f"after {_SETTLE_MAX_S:.0f} s there is still something to compare")
+    raise SystemExit(f"the cluster has not converged after {_SETTLE_MAX_S:.0f} s")
 
 
 def back_after(directory: ClusterDirectory, pattern: str) -> float:
-    """Remove a directory from a disk of the first node; seconds until there is as much in it as before."""
+    """Removes a directory from a drive of the first node. Returns the seconds until its files are restored."""
     lost = next(directory.nodes.glob(f"{directory.node_names()[0]}/{DEVICE}/{pattern}"))
     expected = {name for name in os.listdir(lost) if name.endswith((".data", ".ts", ".db"))}
     shutil.rmtree(lost)
     begin = time.monotonic()
     while not lost.exists() or not expected <= set(os.listdir(lost)):
         if time.monotonic() - begin > 10 * BUDGET_BACK_S:
-            raise SystemExit(f"{lost} has not come back")
+            raise SystemExit(f"{lost} was not restored")
         time.sleep(0.2)
     return time.monotonic() - begin
 
@@ -97,7 +97,7 @@ def lose_copies(directory: ClusterDirectory) -> None:
     for pause_s, what in ((0.0, "objects/*/*/*"), (_BETWEEN_LOSSES_S, "containers/*/*/*")):
         time.sleep(pause_s)
         back_s = back_after(directory, what)
-        print(f"{what} lost: back after {back_s:.0f} s (budget {BUDGET_BACK_S:.0f})", file=sys.stderr)
+        print(f"{what} lost: restored after {back_s:.0f} s (budget {BUDGET_BACK_S:.0f})", file=sys.stderr)
 
 
 def report(rows: list[dict[str, object]], as_json: bool) -> None:
@@ -115,14 +115,20 @@ def report(rows: list[dict[str, object]], as_json: bool) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description="memory and CPU of an idle cluster")
+    parser = argparse.ArgumentParser(description="Measures the memory and CPU use of an idle cluster.")
     parser.add_argument(
-        "directory", nargs="?", type=Path, metavar="DIR", help="a running cluster; none: one is started"
+        "directory",
+        nargs="?",
+        type=Path,
+        metavar="DIR",
+        help="directory of a running cluster (default: start a new one)",
     )
-    parser.add_argument("--seconds", type=float, default=60.0, help="how long to watch (%(default)s)")
-    parser.add_argument("--objects", type=int, default=0, help="fill it first: objects of 1 KiB")
-    parser.add_argument("--deleted", type=int, default=0, help="tombstones")
-    parser.add_argument("--containers", type=int, default=0, help="over which both are spread")
+    parser.add_argument(
+        "--seconds", type=float, default=60.0, help="duration of the measurement (default: %(default)s)"
+    )
+    parser.add_argument("--objects", type=int, default=0, help="number of 1 KiB objects to create first")
+    parser.add_argument("--deleted", type=int, default=0, help="number of tombstones to create first")
+    parser.add_argument("--containers", type=int, default=0, help="number of containers for the objects and tombstones")
     parser.add_argument("--json", action="store_true")
     arguments = parser.parse_args()
     if arguments.directory is not None:
@@ -141,7 +147,7 @@ def main() -> int:
         ready_s = time.monotonic() - begin
         try:
             if contents.containers:
-                print(f"settled after {settle(ClusterDirectory(directory)):.0f} s", file=sys.stderr)
+                print(f"converged after {settle(ClusterDirectory(directory)):.0f} s", file=sys.stderr)
             else:
                 time.sleep(_SETTLE_S)
             report(measure(directory, arguments.seconds), arguments.json)
@@ -149,7 +155,7 @@ def main() -> int:
                 lose_copies(ClusterDirectory(directory))
         finally:
             subprocess.run([*command, "down", str(directory)], check=True, stdout=subprocess.DEVNULL)
-    print(f"from nothing to ready: {ready_s:.2f} s", file=sys.stderr)
+    print(f"start-up time: {ready_s:.2f} s", file=sys.stderr)
     return 0
 
 

@@ -1,8 +1,9 @@
-"""What 5,000 idle and half-sent connections cost the others, and whether memory and descriptors come back.
+"""Measures how 5,000 idle and half-sent connections affect other clients, and whether their resources are released.
 
-python -m benchmarks.idle_connections [--connections 5000]
+    python -m benchmarks.idle_connections [--connections 5000]
 
-Budget: p99 of the others less than twice what it was; afterwards memory and descriptors within 10 % of before.
+Budget: the p99 latency of other clients less than doubles, and memory and descriptors afterwards return to within 10 %
+of their earlier values.
 """
 
 from __future__ import annotations
@@ -25,11 +26,13 @@ from tests.support.cluster import Cluster, like_a_newcomers
 REQUESTS = 5000
 RETURN_S = 30.0
 RELEASE_S = 3.0
-"""A proxy gives memory back a second after a crowd has gone."""
+"""A proxy releases memory one second after a large number of connections have closed."""
 
 
 def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.idle_connections", description=(__doc__ or "")[:90])
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.idle_connections", description=__doc__.partition("\n")[0]
+    )
     parser.add_argument("--connections", type=int, default=5000)
     options = parser.parse_args(argv)
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
@@ -51,9 +54,9 @@ def _compare(cluster: Cluster, count: int, stdout: TextIO) -> None:
     token = {"X-Auth-Token": login.token}
     headers = (("Host", "x"), *token.items())
     for path, body in (("/c", b""), ("/c/o", b"x" * 4096)):
-        answer = cluster.ask("PUT", login.path + path, token, body)
-        if answer.status not in (201, 202):
-            raise LoadError(f"PUT {path}: {answer.status}")
+        response = cluster.ask("PUT", login.path + path, token, body)
+        if response.status not in (201, 202):
+            raise LoadError(f"PUT {path}: {response.status}")
     proxies = [each.pid for each in cluster.processes() if each.role == "proxy"]
 
     def load() -> Outcome:
@@ -64,15 +67,15 @@ def _compare(cluster: Cluster, count: int, stdout: TextIO) -> None:
     crowd = _crowd(cluster, count)
     beside, during = load(), _cost(proxies)
     after = _left_by(crowd, proxies, before)
-    # What the first crowd leaves is the allocator's; what a second one adds to it would be a leak.
+    # Memory left by the first batch is retained by the allocator. Growth after a second batch would be a leak.
     again = _left_by(_crowd(cluster, count), proxies, before)
-    for name, outcome in (("alone", alone), (f"beside {count}", beside)):
+    for name, outcome in (("alone", alone), (f"with {count} idle connections", beside)):
         print(
             f"{name}: p50 {outcome.percentile(50) * 1000:.2f} ms, p99 {outcome.percentile(99) * 1000:.2f} ms",
             file=stdout,
         )
     print(f"p99 grew {beside.percentile(99) / alone.percentile(99):.2f} times (budget: less than 2)", file=stdout)
-    for name, cost in (("before", before), ("during", during), ("after", after), ("after another", again)):
+    for name, cost in (("before", before), ("during", during), ("after", after), ("after a second batch", again)):
         print(f"{name}: {cost[0]:.1f} MB, {cost[1]} descriptors in {len(proxies)} proxies", file=stdout)
 
 
@@ -81,7 +84,7 @@ def _crowd(cluster: Cluster, count: int) -> list[socket.socket]:
 
 
 def _left_by(crowd: list[socket.socket], proxies: Sequence[int], before: tuple[float, int]) -> tuple[float, int]:
-    """The proxies' cost once a crowd has gone and they have had time to notice."""
+    """Closes the connections, waits for the proxies to release them, and returns their memory and descriptor count."""
     for sock in crowd:
         sock.close()
     end = time.monotonic() + RETURN_S
@@ -92,7 +95,7 @@ def _left_by(crowd: list[socket.socket], proxies: Sequence[int], before: tuple[f
 
 
 def _connect(address: tuple[str, int], number: int) -> socket.socket:
-    """One that says nothing, one that stops in the middle of its head, one that stops in the middle of its body."""
+    """Opens a connection that sends nothing, stops within its head or stops within its body, depending on `number`."""
     sock = socket.create_connection(address, timeout=30)
     if number % 3:
         sock.sendall(b"PUT /v1/AUTH_x/c/o HTTP/1.1\r\nHost: x\r\nContent-Le")

@@ -1,7 +1,7 @@
-"""From nothing to a write that a quorum of three machines has: `python -m benchmarks.join`.
+"""Measures the time to set up three nodes and store a first object on a quorum: `python -m benchmarks.join`.
 
-Each machine is a directory on a loopback address of its own. The clock starts before the first `objstore init` and
-stops when a PUT through the last machine's proxy is acknowledged; every process starts in between.
+Each node is a directory with its own loopback address. The clock starts before the first `objstore init` and stops when
+a PUT through the last node's proxy is acknowledged. The time includes the start of every process.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ def main() -> None:
         started_s = time.monotonic()
         for number in (1, 2, 3):
             machines.add()
-            print(f"node {number} serves after {time.monotonic() - started_s:5.1f} s", flush=True)
+            print(f"node {number} is ready after {time.monotonic() - started_s:5.1f} s", flush=True)
         last = machines.all[-1]
-        until(lambda: last.request("PUT", "/c")[0] in (201, 202), "a container is made")
+        until(lambda: last.request("PUT", "/c")[0] in (201, 202), "a container is created")
         until(lambda: last.request("PUT", "/c/o", b"x")[0] == 201, "an object is stored")
-        print(f"first PUT acknowledged after {time.monotonic() - started_s:5.1f} s (at most 60 s are wanted)")
+        print(f"first PUT acknowledged after {time.monotonic() - started_s:5.1f} s (target: at most 60 s)")
 
 
 if __name__ == "__main__":

@@ -1,11 +1,17 @@
-"""Static large objects against a plain one: python -m benchmarks.large_objects [--segments N] [--rounds N] [--json]
+"""Compares static large objects with a plain object.
 
-A cluster of four nodes in a directory of its own (TMPDIR decides where). Printed for segments of 1 MiB and of 64 KiB:
-how long the PUT of the manifest took, MiB/s and the CPU-ms per MiB of proxy and object servers of a GET, both beside
-those of a plain object, and how much the proxy's peak memory grew. What else the machine does hits both: each round
-reads the one right after the other, in turns, share_percent is the median of the rounds' shares (its least and its most
-beside it), and all other figures are medians, too. Segments of 1 MiB are a few objects that the manifest names again
-and again: what is measured is the way through the proxy, not a disk. Those of 64 KiB are all different.
+    python -m benchmarks.large_objects [--segments N] [--rounds N] [--json]
+
+The benchmark runs a cluster of four nodes in a temporary directory below TMPDIR. For segments of 1 MiB and of 64 KiB it
+prints the duration of the manifest PUT, the MiB/s of a GET and the CPU-ms per MiB of the proxy and the object servers,
+each next to the figure for a plain object, and the growth of the proxy's peak memory.
+
+Each round reads both objects back to back, in alternating order, so that other load affects both equally. share_percent
+is the median over the rounds of the large object's throughput as a percentage of the plain object's, and is printed
+with its minimum and maximum. The other throughput and CPU figures are medians too.
+
+The manifest of 1 MiB segments repeats a few objects, so it measures the path through the proxy and not a drive. The 64
+KiB segments are all distinct.
 """
 
 from __future__ import annotations
@@ -56,7 +62,7 @@ def measure(cluster: Cluster, count: int, rounds: int) -> dict[str, dict[str, fl
 
 
 def put_manifest(cluster: Cluster, path: str, segments: Sequence[str]) -> float:
-    """Seconds it took."""
+    """Uploads a manifest and returns the duration in seconds."""
     manifest = json.dumps([{"path": segment} for segment in segments]).encode()
     login = cluster.login()
     started = time.monotonic()
@@ -66,9 +72,9 @@ def put_manifest(cluster: Cluster, path: str, segments: Sequence[str]) -> float:
 
 
 def compared(cluster: Cluster, asked: dict[str, tuple[str, int]], rounds: int) -> dict[str, float]:
-    """asked: (path, size in bytes) of `plain` and `slo`."""
+    """Compares reads of both objects. asked: The path and size in bytes of `plain` and of `slo`."""
     for path, size in asked.values():
-        read(cluster, path, size)  # The first use of everything.
+        read(cluster, path, size)  # Warm-up.
     found: dict[str, list[dict[str, float]]] = {name: [] for name in asked}
     for number in range(rounds):
         for name in sorted(asked, reverse=number % 2 == 1):
@@ -88,7 +94,7 @@ def compared(cluster: Cluster, asked: dict[str, tuple[str, int]], rounds: int) -
 
 
 def read(cluster: Cluster, path: str, size: int) -> dict[str, float]:
-    """A GET whose body is thrown away."""
+    """Measures a GET whose body is discarded."""
     proxies, servers = cluster.pids(role="proxy-server"), cluster.pids(role="object-server")
     before_kib, used_s, served_s = max(map(peak_kib, proxies)), total_s(proxies), total_s(servers)
     started = time.monotonic()

@@ -1,7 +1,7 @@
-"""Lean load over raw sockets: many small requests on few kept-alive connections, or few large transfers.
+"""A light load generator on raw sockets: many small requests on a few persistent connections, or a few large transfers.
 
-Clients run in processes of their own, so that their CPU can be told from the servers'. Bodies are thrown away in the
-kernel (MSG_TRUNC) and sent from memory files: what is measured is the servers, not the client.
+Clients run in their own processes, so that their CPU time is separate from the servers'. Large bodies are discarded in
+the kernel (MSG_TRUNC) and sent from memory files, so that the benchmark measures the servers and not the client.
 """
 
 from __future__ import annotations
@@ -26,13 +26,15 @@ _IDLE_S = 60.0
 
 
 class LoadError(Exception):
-    """A server answered otherwise than the load needs, or not at all."""
+    """A server returned an unexpected response, or none."""
 
 
 @dataclass(frozen=True, slots=True)
 class Small:
-    """A run of small requests: paths in order, one outstanding request on each connection. lines: further header lines
-    of each, with their line ends; empty for none."""
+    """A run of small requests. The paths are requested in order, with one outstanding request per connection.
+
+    lines: Additional header lines for each request, including their line ends. May be empty.
+    """
 
     address: tuple[str, int]
     method: str
@@ -47,8 +49,11 @@ class Small:
 
 @dataclass(frozen=True, slots=True)
 class Large:
-    """A run of large transfers, shared out over connections; each is `size` bytes up (PUT) or down (GET). body: what is
-    sent instead of random bytes. lines: as of Small."""
+    """A run of large transfers, divided among the connections. Each uploads (PUT) or downloads (GET) `size` bytes.
+
+    body: Data to send instead of random bytes.
+    lines: As in Small.
+    """
 
     address: tuple[str, int]
     method: str
@@ -63,7 +68,12 @@ class Large:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """count: requests completed; elapsed_s: from the first sent to the last answered; latencies_s: sorted."""
+    """The result of a run.
+
+    count: The number of completed requests.
+    elapsed_s: The time from the first request to the last response.
+    latencies_s: The latencies, sorted.
+    """
 
     count: int
     elapsed_s: float
@@ -80,7 +90,7 @@ class Outcome:
 
 
 def run(load: Small | Large) -> Outcome:
-    """Run one load in client processes and wait for it. LoadError when a request fails."""
+    """Runs one load in client processes and waits for it. Raises LoadError if a request fails."""
     if isinstance(load, Small):
         return _merge([_in_process(_run_small, load)()])
     requests = list(zip(load.paths, load.lines or [""] * len(load.paths), strict=True))
@@ -93,7 +103,7 @@ _Piece = tuple[float, float, bytes]
 
 
 def _in_process(function: Callable[..., _Piece], *arguments: Any) -> Callable[[], _Piece]:
-    """Start `function` in a forked process; returns a call that waits for its result."""
+    """Starts `function` in a forked process. Returns a callable that waits for its result."""
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)
 
@@ -175,13 +185,13 @@ def _run_small(load: Small) -> _Piece:
     while busy:
         events = poll.poll(_IDLE_S)
         if not events:
-            raise LoadError(f"no answer to {load.method} for {_IDLE_S:.0f} s")
+            raise LoadError(f"no response to {load.method} for {_IDLE_S:.0f} s")
         for fd, _ in events:
             connection = connections[fd]
             data = connection.sock.recv(_BLOCK)
             if not data:
                 raise LoadError(f"the server closed a connection during {load.method}")
-            if not _has_answer(connection, data, load, has_body):
+            if not _is_response_complete(connection, data, load, has_body):
                 continue
             now = time.perf_counter()
             latencies.append(now - connection.sent_at)
@@ -197,8 +207,8 @@ def _run_small(load: Small) -> _Piece:
     return started, ended, latencies.tobytes()
 
 
-def _has_answer(connection: _Connection, data: bytes, load: Small, has_body: bool) -> bool:
-    """Take `data` of an answer; True once it is complete (only its length is kept in mind, not its body)."""
+def _is_response_complete(connection: _Connection, data: bytes, load: Small, has_body: bool) -> bool:
+    """Consumes part of a response and returns True once it is complete. The body is counted but not stored."""
     if connection.needs < 0:
         connection.buffer += data
         end = connection.buffer.find(b"\r\n\r\n")
@@ -210,7 +220,7 @@ def _has_answer(connection: _Connection, data: bytes, load: Small, has_body: boo
             raise LoadError(f"{load.method}: {connection.buffer[:300]!r}")
         found = _LENGTH.search(head) if has_body and status != 204 else None
         if found is None and has_body and status != 204:
-            raise LoadError(f"{load.method}: an answer without Content-Length: {head!r}")
+            raise LoadError(f"{load.method}: the response has no Content-Length: {head!r}")
         connection.needs = (int(found[1]) if found else 0) - (len(connection.buffer) - end - 4)
         connection.buffer = b""
     else:
@@ -225,7 +235,7 @@ def _has_answer(connection: _Connection, data: bytes, load: Small, has_body: boo
 
 
 def _run_large(load: Large, requests: Sequence[tuple[str, str]]) -> _Piece:
-    """requests: paths and further header lines."""
+    """requests: The path and the additional header lines of each request."""
     pattern = memory_file(len(load.body) or min(load.size, _PATTERN_SIZE), load.body) if load.method == "PUT" else -1
     sock = connect(load.address)
     latencies = array.array("d")
@@ -247,8 +257,7 @@ def _run_large(load: Large, requests: Sequence[tuple[str, str]]) -> _Piece:
 
 
 def memory_file(size: int, body: bytes = b"") -> int:
-    """A descriptor of a file in memory with `size` bytes: of the body, or random ones that do not repeat within a
-    block."""
+    """Returns the descriptor of a memory file of `size` bytes, filled with `body` or with a repeated random block."""
     fd = os.memfd_create("load")
     block = body or os.urandom(min(size, 4 * MIB))
     written = 0
@@ -304,5 +313,5 @@ def _discard(sock: socket.socket, count: int) -> None:
         # On TCP sockets MSG_TRUNC lets the kernel drop the bytes without copying them.
         got = sock.recv_into(buffer, min(count, _BLOCK), socket.MSG_TRUNC)
         if not got:
-            raise LoadError(f"cut short with {count} bytes to come")
+            raise LoadError(f"the response ended {count} bytes early")
         count -= got

@@ -1,8 +1,10 @@
-"""What measuring costs a GET of 4 KiB: python -m benchmarks.metrics [--turns N] [--gets N]
+"""Measures the overhead of metrics for a GET of 4 KiB.
 
-A proxy, three object servers and their client in one process, over sockets of loopback. Some GETs are measured, as many
-are not, in turns, so that whatever else the machine does concerns both alike. Prints the CPU time of a GET without
-metrics, and what they add, with a 95 % interval.
+    python -m benchmarks.metrics [--turns N] [--gets N]
+
+A proxy, three object servers and their client run in one process and communicate over loopback. Batches of GETs with
+and without metrics alternate, so that other load affects both equally. The output is the CPU time of a GET without
+metrics, and the time that metrics add, with a 95 % confidence interval.
 """
 
 from __future__ import annotations
@@ -31,10 +33,10 @@ NODES = 3
 
 
 class Switch:
-    """Has the requests of a proxy's clients, and those of storage servers, counted or not."""
+    """Turns request metrics on and off in a proxy and its storage servers."""
 
     def __init__(self, proxy: WSGIApp, storage: Sequence[Server]) -> None:
-        # Access lines are off, as they are under `objstore up`: with them, half of the work would be done anyway.
+        # Access logging is off, as under `objstore up`. With logging on, half of the work would be done anyway.
         logger, settings = logging.Logger("access", logging.WARNING), ProxyLoggingSettings()
         self.counts = [RequestCounts("proxy"), *(RequestCounts("object") for _ in storage)]
         self._storage = storage
@@ -56,7 +58,7 @@ class Switch:
 def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.metrics", description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--turns", type=int, default=400)
-    parser.add_argument("--gets", type=int, default=10, help="in each turn")
+    parser.add_argument("--gets", type=int, default=10, help="number of GETs per batch")
     options = parser.parse_args(argv)
     with tempfile.TemporaryDirectory(prefix="metrics-") as folder, StorageNodes(Path(folder), nodes=NODES) as nodes:
         for node in range(NODES):
@@ -67,9 +69,9 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         assert proxy.put(path, body=BODY).status == 201
         switch = Switch(proxy.app, [nodes.server(node, "object") for node in range(NODES)])
         gc.collect()
-        gc.freeze()  # As the supervisor does before it forks servers.
+        gc.freeze()  # The supervisor does the same before it forks servers.
         plain, added = _measured(switch, path, options.turns, options.gets)
-    # By ranks: turns that another process has disturbed do not move the median.
+    # The interval is rank-based, so batches that another process has disturbed do not move the median.
     ranked, half, margin = sorted(added), len(added) / 2, 0.98 * len(added) ** 0.5
     median, least, most = (ranked[int(rank)] for rank in (half, half - margin, half + margin))
     print(f"a GET without metrics  {plain:7.0f} us", file=stdout)
@@ -79,20 +81,20 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
 
 
 def _measured(switch: Switch, path: str, turns: int, gets: int) -> tuple[float, list[float]]:
-    """(CPU time of a GET without metrics, what they added in each pair of turns), in microseconds."""
+    """Returns the CPU time of a GET without metrics, and the overhead in each pair of batches, in microseconds."""
     plain, added = [], []
     with running_server(switch) as server, server.connect() as client:
         request = f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
         for turn in range(turns + 1):
             found = {}
-            # Whoever comes second finds warm caches: each does as often as the other.
+            # The second batch of a pair finds warm caches, so the order alternates.
             for is_measured in (False, True) if turn % 2 else (True, False):
                 switch.turn(is_measured=is_measured)
                 found[is_measured] = _turn(client, request, gets)
-            if turn:  # The first one fills caches.
+            if turn:  # The first pair is a warm-up.
                 plain.append(found[False])
                 added.append(found[True] - found[False])
-    # Servers count every few seconds what they have noted.
+    # Servers aggregate the recorded requests every few seconds. That cost is included.
     began = time.process_time()
     for counts in switch.counts:
         counts.count()
@@ -104,8 +106,8 @@ def _turn(client: RawClient, request: bytes, gets: int) -> float:
     began = time.process_time()
     for _ in range(gets):
         client.send(request)
-        answer = client.read_until(BODY)
-        assert answer.startswith(b"HTTP/1.1 200"), answer[:200]
+        response = client.read_until(BODY)
+        assert response.startswith(b"HTTP/1.1 200"), response[:200]
     return (time.process_time() - began) / gets * 1e6
 
 

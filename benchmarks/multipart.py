@@ -1,8 +1,11 @@
-"""S3's multipart uploads of many parts: python -m benchmarks.multipart [--parts N] [--nodes 1] [--json]
+"""Measures S3 multipart uploads with many parts.
 
-Printed for an upload of N parts and for one of 10: how long completing it took, and the median of a read of 64 KiB in
-its middle. Wanted: 10,000 parts are completed within 5 s, and the read costs much the same from both. All parts but the
-one in the middle are short, which takes a setting.
+    python -m benchmarks.multipart [--parts N] [--nodes 1] [--json]
+
+For an upload of N parts and one of 10 parts, the benchmark prints the duration of the completion and the median latency
+of a 64 KiB read from the middle of the object. The targets are that 10,000 parts complete within 5 s, and that the read
+costs about the same for both objects. All parts except the middle one are short, so the benchmark lowers
+min_segment_size.
 """
 
 from __future__ import annotations
@@ -39,18 +42,18 @@ class Client:
     def ask(self, method: str, target: str, body: bytes = b"", headers: Mapping[str, str] | None = None) -> bytes:
         signed = signed_headers(self._signer, self._host, method, target, body)
         signed.pop("host")
-        answer = self._cluster.ask(method, target, {**signed, **(headers or {})}, body)
-        assert answer.status in (200, 206), (target, answer.status, answer.body[:500])
-        return answer.body
+        response = self._cluster.ask(method, target, {**signed, **(headers or {})}, body)
+        assert response.status in (200, 206), (target, response.status, response.body[:500])
+        return response.body
 
     def begin(self, path: str) -> str:
-        """The id of a new upload."""
+        """Starts an upload and returns its id."""
         match = re.search("<UploadId>(.+)</UploadId>", self.ask("POST", f"{path}?uploads").decode())
         assert match is not None
         return match[1]
 
     def etags(self, path: str, upload: str) -> dict[int, str]:
-        """Of the parts that are there, by number."""
+        """Returns the ETags of the uploaded parts, by part number."""
         text = self.ask("GET", f"{path}?uploadId={upload}").decode()
         found = re.findall("<PartNumber>([0-9]+)</PartNumber>.*?<ETag>(?:&quot;)?([0-9a-f]+)", text, re.DOTALL)
         return {int(number): etag for number, etag in found}
@@ -71,7 +74,7 @@ class Client:
 def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.multipart")
     parser.add_argument("--parts", type=int, default=10_000)
-    parser.add_argument("--nodes", type=int, default=4, help="of the cluster; with one there is one copy of everything")
+    parser.add_argument("--nodes", type=int, default=4, help="number of nodes; a single node stores one replica")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args(argv)
     counts = (10, options.parts)
@@ -84,7 +87,7 @@ def main(argv: list[str]) -> int:
             client.ask("PUT", "/bench")
             complete_s = {count: completed(client, f"/bench/{count}", count) for count in counts}
             reads: dict[int, list[float]] = {count: [] for count in counts}
-            for _ in range(_READS):  # In turns: what else the machine does hits both.
+            for _ in range(_READS):  # The reads alternate, so that other load affects both objects equally.
                 for count in counts:
                     reads[count].append(read(client, f"/bench/{count}", count))
         finally:
@@ -98,7 +101,7 @@ def main(argv: list[str]) -> int:
 
 
 def completed(client: Client, path: str, count: int) -> float:
-    """Seconds that it took to complete an upload."""
+    """Uploads `count` parts and returns the seconds needed to complete the upload."""
     upload, middle = client.begin(path), count // 2
     numbers = [number for number in range(1, count + 1) if number != middle]
     client.put_all([f"{path}?partNumber={number}&uploadId={upload}" for number in numbers], _SHORT)
@@ -110,7 +113,7 @@ def completed(client: Client, path: str, count: int) -> float:
 
 
 def read(client: Client, path: str, count: int) -> float:
-    """Seconds for 64 KiB of the long part in the middle."""
+    """Returns the seconds needed to read 64 KiB of the long middle part."""
     first = (count // 2 - 1) * len(_SHORT)
     started = time.monotonic()
     body = client.ask("GET", path, headers={"Range": f"bytes={first}-{first + _READ_BYTES - 1}"})

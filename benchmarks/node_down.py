@@ -1,8 +1,8 @@
-"""What a client notices of a storage node that dies or freezes: the slowest of 200 mixed requests, one after the other.
+"""Measures client latency while a storage node is frozen or dead, as the slowest of 200 sequential mixed requests.
 
-python -m benchmarks.node_down [--nodes 4] [--requests 200]
+    python -m benchmarks.node_down [--nodes 4] [--requests 200]
 
-Budget: no client error, and every request within 2 s.
+Budget: no request fails, and every request completes within 2 s.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""One object server behind our HTTP server on loopback, as our own proxy talks to it.
+"""Measures one object server behind objstore's HTTP server on loopback, with requests as the proxy sends them.
 
     python -m benchmarks.object_http [--dir DIR] [--seconds S] [--only NAME] [--connections N] [--repeat R]
 
-CPU-ms are user plus system time of the server process alone, per operation; large objects go over one connection.
-Requests are sent as the proxy sends them: small uploads in one piece with their ETag, large ones as MIME with footers,
-the CRC32C in place of MD5. Container rows go to a stand-in of a container server, a process of its own. "waits" are
-voluntary context switches of the server: how often it went to sleep.
+CPU-ms is the user plus system time of the server process alone, per operation. Large objects use one connection. Small
+uploads are sent in one piece with their ETag. Large uploads are sent as MIME documents with footers, with CRC32C in
+place of MD5. Container updates go to a stub container server in a separate process. "waits" is the number of voluntary
+context switches of the server.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def cpu_s(pid: int) -> float:
 
 
 def wait_count(pid: int) -> int:
-    """Voluntary context switches of all threads."""
+    """Returns the number of voluntary context switches of all threads of a process."""
     total = 0
     for task in Path(f"/proc/{pid}/task").iterdir():
         status = (task / "status").read_text()
@@ -53,7 +53,7 @@ def wait_count(pid: int) -> int:
 
 
 def take_rows(environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-    """A container server that has every row already."""
+    """A stub container server that accepts and discards every row."""
     environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0))
     status = {"PUT": "201 Created", "DELETE": "204 No Content"}.get(environ["REQUEST_METHOD"], "202 Accepted")
     start_response(status, [("Content-Type", "text/html; charset=UTF-8")])
@@ -61,7 +61,7 @@ def take_rows(environ: Environ, start_response: StartResponse) -> Iterable[bytes
 
 
 def serve(listener: socket.socket, app: Callable[[], WSGIApp]) -> int:
-    """A process that serves an app; its pid."""
+    """Forks a process that serves an application, and returns its pid."""
     pid = os.fork()
     if pid == 0:
         Server(listener, app(), logger=logging.getLogger("bench")).serve()
@@ -70,7 +70,7 @@ def serve(listener: socket.socket, app: Callable[[], WSGIApp]) -> int:
 
 
 def upload_pieces(body: bytes) -> tuple[bytes, bytes]:
-    """(MIME before the object, MIME after it)."""
+    """Returns the MIME framing before and after the object's body."""
     footers = {"Etag": hashlib.md5(body).hexdigest(), "X-Objstore-Body-Crc32c": crc_text(crc32c(body))}
     document = json.dumps(footers).encode()
     digest = hashlib.md5(document).hexdigest()
@@ -104,7 +104,7 @@ class Driver:
         connection.release()
 
     def put(self, name: str) -> None:
-        """A small object, in one send."""
+        """Uploads a small object with a single send."""
         headers = [
             *self._change_headers(), ("Content-Type", "application/octet-stream"),
             ("Etag", self._small_etag), ("Content-Length", str(SMALL_BYTES)),
@@ -202,7 +202,7 @@ def run(driver: Driver, pid: int, options: argparse.Namespace) -> None:
         for label, action in small:
             if options.only in label:
                 if label == "DELETE":
-                    # As many as the measured time can take.
+                    # Create at least as many objects as the measurement can delete.
                     for number in range(next(doomed), next(doomed) + int(options.seconds * 2000)):
                         driver.put(f"doomed{number}")
                 measure(label, pid, action, options.seconds, options.connections)
@@ -215,7 +215,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--dir", default=None)
     parser.add_argument("--seconds", type=float, default=2.0)
-    parser.add_argument("--only", default="", help="operations whose name contains this")
+    parser.add_argument("--only", default="", help="measure only operations whose name contains this text")
     parser.add_argument("--connections", type=int, default=16)
     parser.add_argument("--repeat", type=int, default=1)
     options = parser.parse_args()

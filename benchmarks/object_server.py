@@ -1,9 +1,9 @@
-"""CPU time of one object server per operation, called in this process: no sockets, real files, fsync on.
+"""Measures the CPU time of one object server per operation: in process, without sockets, with real files and fsync.
 
     python -m benchmarks.object_server [--dir DIR] [--seconds S] [--only NAME] [--profile]
 
-What it prints is user plus system time of this process with its native threads, per operation, and operations per
-second one after the other. Container rows are taken at once by a stand-in. --profile prints where the time goes.
+The output is the user plus system time of this process and its native threads per operation, and the number of
+sequential operations per second. A stub accepts container updates immediately. --profile prints where the time goes.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class Input:
 
 
 class SocketSink:
-    """A socket whose other end throws everything away."""
+    """A socket whose peer discards all data."""
 
     def __init__(self) -> None:
         self._near, self._far = socket.socketpair()
@@ -99,7 +99,7 @@ class SocketSink:
 
 class Bench:
     def __init__(self, root: Path, delivery: UpdateDelivery | None) -> None:
-        """delivery: None for the real one."""
+        """delivery: The sender of container updates, or None for the production one."""
         (root / "sda").mkdir(parents=True)
         pairs = {"devices": str(root), "mount_check": "no", "fallocate_reserve": "1%"}
         settings, problems = ObjectServerSettings.from_pairs(pairs)
@@ -126,7 +126,7 @@ class Bench:
             request["CONTENT_LENGTH"] = str(len(body))
             request["CONTENT_TYPE"] = "application/octet-stream"
         response = self.app(request, lambda status, headers: statuses.append(status))
-        if hasattr(response, "transfer"):  # isinstance() of a protocol takes 65 µs, and is no part of the server.
+        if hasattr(response, "transfer"):  # isinstance() with a protocol takes 65 µs, which is not server time.
             response.transfer(self.sink)
             response.close()
         elif method == "GET":
@@ -139,7 +139,7 @@ class Bench:
 
 
 def operations(bench: Bench) -> Iterator[tuple[str, int, Callable[[], None]]]:
-    """(name, bytes of body, what is done once)."""
+    """Yields (name, body size in bytes, action) for each operation."""
     small, large = memoryview(os.urandom(SMALL)), memoryview(os.urandom(1 << 20) * 64)
     for number in range(200):
         bench.call("PUT", f"kept-{number}", small)
@@ -157,7 +157,7 @@ def operations(bench: Bench) -> Iterator[tuple[str, int, Callable[[], None]]]:
 
 
 def measure(action: Callable[[], None], seconds: float) -> tuple[int, float, float]:
-    """(operations, CPU seconds, wall seconds)."""
+    """Repeats an action for `seconds`. Returns (operations, CPU seconds, elapsed seconds)."""
     action()
     count, cpu, wall = 0, time.process_time(), time.perf_counter()
     while time.perf_counter() - wall < seconds:
@@ -168,9 +168,9 @@ def measure(action: Callable[[], None], seconds: float) -> tuple[int, float, flo
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--dir", default=None, help="where the device is made")
+    parser.add_argument("--dir", default=None, help="parent of the temporary drive directory")
     parser.add_argument("--seconds", type=float, default=2.0)
-    parser.add_argument("--only", default="", help="operations whose name contains this")
+    parser.add_argument("--only", default="", help="measure only operations whose name contains this text")
     parser.add_argument("--profile", action="store_true")
     options = parser.parse_args()
     root = Path(tempfile.mkdtemp(dir=options.dir))

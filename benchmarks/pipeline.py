@@ -1,7 +1,8 @@
-"""What the filters of the default pipeline cost a request: python -m benchmarks.pipeline [REQUESTS]
+"""Measures the cost per request of each filter in the default pipeline: python -m benchmarks.pipeline [REQUESTS]
 
-One process, no sockets: environs as our server makes them, an application that authorizes and answers at once. Prints
-CPU microseconds per request for the whole pipeline and for each filter added to those inside it.
+Everything runs in one process without sockets. The environs resemble those of objstore's server, and the application
+authorizes the request and responds immediately. The output is the CPU microseconds per request that each filter adds to
+the filters inside it, and the running total.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ def application(environ: Environ, start_response: Any) -> tuple[bytes, ...]:
 
 
 class Discard(logging.Handler):
-    """Formats a record, as a handler does, and drops it."""
+    """A log handler that formats each record and discards it."""
 
     def emit(self, record: logging.LogRecord) -> None:
         self.format(record)
@@ -73,7 +74,7 @@ def logging_filter(app: WSGIApp) -> ProxyLogging:
 
 
 class Infos:
-    """An InfoService whose answers are cached."""
+    """An InfoService whose results are always cached."""
 
     def account(self, environ: Environ, account: str) -> AccountInfo:
         return AccountInfo(200)
@@ -122,7 +123,7 @@ def environ(token: str) -> Environ:
 
 
 def cost_us(app: WSGIApp, token: str, requests: int) -> float:
-    """CPU time of one request less that of making its environ; best of three."""
+    """Returns the CPU time of one request, excluding the creation of its environ, as the best of three runs."""
     outcome = ExchangeOutcome(200, 0, 4096, 0.001, 0.001, True)
     best = float("inf")
     for _ in range(3):

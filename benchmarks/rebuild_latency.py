@@ -1,14 +1,16 @@
-"""What clients notice of a disk that is rebuilt: latency of GETs at a steady rate, before, during and after.
+"""Measures the latency of GETs at a steady rate before, during and after the rebuild of a drive.
 
     python -m benchmarks.rebuild_latency [--objects 4000] [--bytes 65536] [--large 40] [--rate 50] [--seconds 20]
 
-A cluster of four nodes as `objstore up` makes it, its replicators passing every few seconds; the disk of one node is
-emptied and the daemons left alone. --large: objects of 16 MiB among the others, which nobody reads. Clients ask for one
-object after the other at --rate requests a second on one connection; one that is late counts from when it was due, as
-a client would see it. Budget: p99 while the disk is rebuilt below twice the mean of before and after.
+The cluster has four nodes, as `objstore up` creates it, and its replicators start a pass every few seconds. The
+benchmark empties the drive of one node and lets the daemons rebuild it. --large adds objects of 16 MiB that are never
+read. A client reads the other objects sequentially on one connection, at --rate requests per second. The latency of a
+delayed request counts from its scheduled time, as a client would experience it.
 
-Every line says how much of a processor core others on the machine had meanwhile: their turns are in the p99, and runs
-with a quarter of a core or more compare nothing.
+Budget: p99 during the rebuild is less than twice the mean of the p99 before and after.
+
+Each output line also shows the share of a core that unrelated processes used. Their load inflates the p99, so runs in
+which they used a quarter of a core or more are not comparable.
 """
 
 from __future__ import annotations
@@ -32,13 +34,18 @@ from tests.support.cluster import Cluster, Login, like_a_newcomers
 P99_BUDGET = 2.0
 LARGE_BYTES = 16 << 20
 INTERVAL_S = 5
-_PATIENCE_S = 300.0
-_LOOK_S = 1.0
+_TIMEOUT_S = 300.0
+_POLL_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class Latencies:
-    """sorted_s: of all requests. elapsed_s: from the first to the last. others_s: CPU time of other processes."""
+    """The latencies of one phase.
+
+    sorted_s: The latencies of all requests, sorted.
+    elapsed_s: The duration of the phase.
+    others_s: The CPU time of unrelated processes.
+    """
 
     sorted_s: Sequence[float]
     elapsed_s: float
@@ -51,12 +58,12 @@ class Latencies:
         p50, p99 = self.percentile(50) * 1000, self.percentile(99) * 1000
         return (
             f"{name}: {len(self.sorted_s)} GETs in {self.elapsed_s:.1f} s, p50 {p50:.1f} ms, p99 {p99:.1f} ms"
-            f" (others: {self.others_s / self.elapsed_s:.0%} of a core)"
+            f" (other processes: {self.others_s / self.elapsed_s:.0%} of a core)"
         )
 
 
 class Reader:
-    """A client that asks for the small objects in turn."""
+    """A client that reads the small objects round-robin."""
 
     def __init__(self, cluster: Cluster, login: Login, count: int, rate: float) -> None:
         self._cluster = cluster
@@ -67,7 +74,7 @@ class Reader:
         self._next = 0
 
     def read_while(self, goes_on: Callable[[], bool]) -> Latencies:
-        """Raises AssertionError for an answer that is no object."""
+        """Reads objects while `goes_on` returns True. Raises AssertionError if a GET fails."""
         connection = http.client.HTTPConnection(*self._address, timeout=60)
         took = []
         others_s = self._others_s()
@@ -77,9 +84,9 @@ class Reader:
                 time.sleep(early_s)
             path = self._paths[self._next % len(self._paths)]
             connection.request("GET", path, headers=self._headers)
-            answer = connection.getresponse()
-            answer.read()
-            assert answer.status == 200, f"GET {path}: {answer.status}"
+            response = connection.getresponse()
+            response.read()
+            assert response.status == 200, f"GET {path}: {response.status}"
             took.append(time.perf_counter() - due)
             due += 1 / self._rate
             self._next += 1
@@ -87,7 +94,7 @@ class Reader:
         return Latencies(sorted(took), time.perf_counter() - started, max(0.0, self._others_s() - others_s))
 
     def _others_s(self) -> float:
-        """CPU time of everybody but us and the cluster; of rsync's processes, when they have ended."""
+        """Returns the CPU time used outside the benchmark and the cluster. rsync is subtracted once it has exited."""
         ours = [os.getpid(), *(process.pid for process in self._cluster.processes())]
         return machine_cpu_s() - sum(map(cpu_with_children_s, ours))
 
@@ -114,7 +121,9 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
         try:
             with cluster:
                 bench, login = Bench(cluster), cluster.login()
-                assert login.path.endswith(f"/{ACCOUNT}"), f"objects are made in {ACCOUNT}, {login.path} is read"
+                assert login.path.endswith(f"/{ACCOUNT}"), (
+                    f"objects are created in {ACCOUNT} but read from {login.path}"
+                )
                 cluster.ask("PUT", f"{login.path}/{CONTAINER}", {"X-Auth-Token": login.token})
                 bench.fill(options.objects, options.bytes)
                 bench.fill(options.large, LARGE_BYTES, first=options.objects)
@@ -126,47 +135,48 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
 
 
 def _measure(bench: Bench, reader: Reader, seconds: float, stdout: TextIO) -> int:
-    # The replicators have new objects to hash first.
+    # The replicators must hash the new objects first.
     reader.read_for(max(seconds, 3 * INTERVAL_S))
     before = reader.read_for(seconds)
     print(before.line("before"), file=stdout, flush=True)
     expected = _count(bench.objects("n1"))
-    # At once, and the deleting is not measured: somebody writes there all the time.
+    # A rename is atomic although daemons keep writing there, and it keeps the deletion out of the measurement.
     bench.objects("n1").rename(bench.objects("n1").with_name("lost"))
     during = reader.read_while(_until_whole(bench.objects("n1"), expected))
-    print(during.line("while it is rebuilt"), file=stdout, flush=True)
+    print(during.line("during the rebuild"), file=stdout, flush=True)
     after = reader.read_for(seconds)
     print(after.line("after"), file=stdout, flush=True)
     ratio = during.percentile(99) * 2 / (before.percentile(99) + after.percentile(99))
-    print(f"{expected} objects are back; p99 is {ratio:.2f} times the normal one", file=stdout)
+    print(f"{expected} objects restored; p99 is {ratio:.2f} times the baseline", file=stdout)
     return 0 if ratio < P99_BUDGET else 1
 
 
 def _until_whole(objects: Path, expected: int) -> Callable[[], bool]:
-    """Whether to go on. Raises AssertionError when it never ends.
+    """Returns a predicate that is true until the rebuild is complete, and raises AssertionError if it times out.
 
-    A process of its own looks, once a second and with the lowest priority: a client that looked itself would be late
-    with its next requests, and measure that."""
+    A separate process counts the files once per second at the lowest priority. Counting them in the client would delay
+    its next requests and distort their latency.
+    """
     watcher = multiprocessing.get_context("fork").Process(target=_watch, args=(objects, expected), daemon=True)
     watcher.start()
 
     def goes_on() -> bool:
         if watcher.is_alive():
             return True
-        assert watcher.exitcode == 0, f"not whole after {_PATIENCE_S:.0f} s: {_count(objects)} of {expected}"
+        assert watcher.exitcode == 0, f"not rebuilt after {_TIMEOUT_S:.0f} s: {_count(objects)} of {expected}"
         return False
 
     return goes_on
 
 
 def _watch(objects: Path, expected: int) -> None:
-    """Ends when all are there, with 1 when they never are."""
+    """Exits when all objects are restored, or with status 1 after the timeout."""
     os.setpriority(os.PRIO_PROCESS, 0, 19)
-    deadline = time.monotonic() + _PATIENCE_S
+    deadline = time.monotonic() + _TIMEOUT_S
     while _count(objects) < expected:
         if time.monotonic() > deadline:
             sys.exit(1)
-        time.sleep(_LOOK_S)
+        time.sleep(_POLL_S)
 
 
 def _count(objects: Path) -> int:

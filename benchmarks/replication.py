@@ -1,14 +1,15 @@
-"""What the object replicator costs and how fast it heals: a cluster of four nodes on this machine, files made directly.
+"""Measures the cost and repair speed of the object replicator, in a local four-node cluster filled directly on disk.
 
     python -m benchmarks.replication consistent [--objects 100000] [--part-power 10]
     python -m benchmarks.replication rebuild [--objects 20000] [--bytes 4096] [--method rsync|ssync]
 
-consistent: CPU of one pass of all four nodes over objects that are already the same everywhere; then one object is
-taken away on one node, and one more pass must bring it back. rebuild: time until an emptied disk is whole again, and
-the rate next to that of a plain rsync of the same tree.
+consistent: Measures the CPU time of one pass on all four nodes over objects that are already in sync. One object is
+then removed from one node, and the next pass must restore it.
 
-Budgets (2 cores): 20 s of CPU and no object's file touched; 20,000 x 4 KiB in 60 s; 200 x 16 MiB at 60 % of plain
-rsync.
+rebuild: Measures the time to rebuild an emptied drive, and compares the rate with a plain rsync of the same tree.
+
+Budgets on 2 cores: a consistent pass uses at most 20 s of CPU and reads no object file; 20,000 objects of 4 KiB are
+rebuilt in 60 s; 200 objects of 16 MiB are rebuilt at 60 % of the rate of plain rsync.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ ACCOUNT, CONTAINER = "AUTH_admin", "c"
 
 
 class Bench:
-    """A running cluster without daemons, its disks, and its replicators as commands."""
+    """A running cluster without daemons, with direct access to its drives. Replicators are run as commands."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -68,7 +69,7 @@ class Bench:
         return self.cluster.device_path(node) / "objects"
 
     def fill(self, count: int, size: int, first: int = 0) -> None:
-        """Objects on all of their primaries, as a PUT would have left them. first: number of the first."""
+        """Stores objects on all their primaries, as a PUT would. first: The number of the first object."""
         now = Timestamp.from_seconds(float(int(time.time()) - 3600))
         for number in range(first, first + count):
             name = f"object-{number}"
@@ -82,17 +83,19 @@ class Bench:
             self.engines[first].store(address, body, crc, now, headers)
             below = f"{partition}/{address.suffix}/{address.hash_hex}"
             for other in others:
-                # Links are as good as copies here: nobody ever writes to a file that has a name.
+                # Hard links are equivalent to copies here, because a committed file is never modified.
                 _link(*(self.objects(node) / below / f"{now.internal}.data" for node in (first, other)))
 
     def run_pass(self) -> tuple[float, float]:
-        """One pass of every node, all at once: (seconds of the longest, CPU seconds of replicators and object servers).
+        """Runs one pass on all nodes concurrently.
 
-        What it costs to start four interpreters is in the CPU, not in the time: daemons run all along."""
+        Returns the seconds of the longest pass, and the CPU seconds of the replicators and object servers. The start of
+        four interpreters counts towards the CPU time but not the duration, because daemons normally run continuously.
+        """
         before = self._cpu_s()
         replicators = [self._replicator(node) for node in self.nodes.values()]
-        said = [replicator.communicate()[0].decode() for replicator in replicators]
-        longest_s = max(float(found[1]) for found in map(_PASS_SECONDS.search, said) if found is not None)
+        outputs = [replicator.communicate()[0].decode() for replicator in replicators]
+        longest_s = max(float(found[1]) for found in map(_PASS_SECONDS.search, outputs) if found is not None)
         return longest_s, self._cpu_s() - before
 
     def _replicator(self, node: str) -> subprocess.Popen[bytes]:
@@ -111,7 +114,7 @@ class Bench:
         return used.ru_utime + used.ru_stime + sum(map(cpu_s, servers))
 
     def file_times(self) -> dict[str, int]:
-        """When some of the .data files on the first node were last read (relatime notes the first time at least)."""
+        """Returns the access times of some .data files on the first node. relatime records at least the first read."""
         found = {}
         for partition in sorted(os.listdir(self.objects("n1")))[:PARTITIONS_WATCHED]:
             for directory, _, names in os.walk(self.objects("n1") / partition):
@@ -135,7 +138,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
         cluster = like_a_newcomers(Path(folder) / "cluster", "--part-power", str(options.part_power))
         cluster.configure("object-replicator", "sync_method", options.method, kind="object")
         try:
-            # Passes are run by hand.
+            # The benchmark runs the passes itself.
             cluster.start("--no-daemons")
             bench = Bench(cluster)
             if options.what == "consistent":
@@ -146,14 +149,14 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
 
 
 def _link(source: Path, target: Path) -> None:
-    """Replicators that run remove the directory while it is empty."""
+    """Creates a hard link. Retries, because a running replicator removes the directory while it is empty."""
     for _ in range(_LINK_ATTEMPTS):
         try:
             target.parent.mkdir(parents=True, exist_ok=True)
             return os.link(source, target)
         except FileNotFoundError:
             continue
-    raise AssertionError(f"{target}: its directory vanishes again and again")
+    raise AssertionError(f"{target}: its directory was removed on every attempt")
 
 
 def _consistent(bench: Bench, count: int, stdout: TextIO) -> int:
@@ -170,12 +173,14 @@ def _consistent(bench: Bench, count: int, stdout: TextIO) -> int:
     _invalidate(Path(victim))
     elapsed_s, more_s = bench.run_pass()
     is_back = Path(victim).exists()
-    print(f"one object lost: {'back' if is_back else 'NOT back'} after one pass, {elapsed_s:.1f} s", file=stdout)
+    print(
+        f"one object lost: {'restored' if is_back else 'NOT restored'} after one pass, {elapsed_s:.1f} s", file=stdout
+    )
     return 0 if used_s <= CPU_BUDGET_S and is_back and not touched else 1
 
 
 def _invalidate(data: Path) -> None:
-    """As a quarantine does: the suffix is listed as changed."""
+    """Invalidates the hash of the file's suffix, as a quarantine does."""
     suffix = data.parents[1]
     with open(suffix.parent / "hashes.invalid", "a", encoding="ascii") as file:
         file.write(f"{suffix.name}\n")
@@ -187,7 +192,7 @@ def _rebuild(bench: Bench, count: int, size: int, stdout: TextIO) -> int:
     lost = bench.objects("n1")
     expected = _sizes(lost)
     total = sum(expected.values())
-    # Before and after: other work on the machine changes what is possible.
+    # rsync is measured before and after, because other load on the machine changes the achievable rate.
     before_s = _plain_rsync(lost)
     shutil.rmtree(lost)
     elapsed_s, used_s = bench.run_pass()
@@ -195,7 +200,7 @@ def _rebuild(bench: Bench, count: int, size: int, stdout: TextIO) -> int:
     found = _sizes(lost)
     missing = len(expected.keys() - found.keys())
     print(
-        f"{len(expected)} of {count} objects on the disk, {total / 1e6:.0f} MB; whole again after {elapsed_s:.1f} s"
+        f"{len(expected)} of {count} objects on the drive, {total / 1e6:.0f} MB; rebuilt in {elapsed_s:.1f} s"
         f" ({used_s:.1f} s of CPU), {missing} missing",
         f"plain rsync {plain_s:.1f} s: {plain_s / elapsed_s:.0%} of its rate",
         sep="\n",
@@ -207,7 +212,7 @@ def _rebuild(bench: Bench, count: int, size: int, stdout: TextIO) -> int:
 
 
 def _sizes(tree: Path) -> dict[str, int]:
-    """Bytes of every .data below a directory, by its path there."""
+    """Returns the size of every .data file below a directory, by relative path."""
     return {
         os.path.relpath(f"{directory}/{name}", tree): os.stat(f"{directory}/{name}").st_size
         for directory, _, names in os.walk(tree)
@@ -217,7 +222,7 @@ def _sizes(tree: Path) -> dict[str, int]:
 
 
 def _plain_rsync(tree: Path) -> float:
-    """Seconds of one rsync of the tree to a place beside it."""
+    """Returns the seconds that rsync needs to copy the tree to a sibling directory."""
     target = tree.with_name("copy")
     started = time.monotonic()
     subprocess.run(["rsync", "--recursive", "--whole-file", "--xattrs", f"{tree}/", str(target)], check=True)

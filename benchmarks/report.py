@@ -1,4 +1,4 @@
-"""What a benchmark prints that measured the same figures of several things."""
+"""Output for benchmarks that measure the same figures for several cases."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 
 def show(results: Mapping[str, Mapping[str, float]], *, as_json: bool, decimals: int) -> None:
-    """results: {what was measured: {figure: value}}; a line each, or all as one JSON object."""
+    """Prints results of the form {case: {figure: value}}, as one line per case or as one JSON object."""
     if as_json:
         print(json.dumps(results))
         return

@@ -1,7 +1,8 @@
-"""Rings of a large cluster: how good and how fast.  python -m benchmarks.rings [--json]
+"""Measures the balance and speed of the rings of a large cluster: python -m benchmarks.rings [--json]
 
-1,000 devices of unequal weight in 3 regions x 4 zones, 2^16 partitions, 3 replicas: first rebalance, 10 devices more,
-one device lost, loading the ring file in a fresh process, and lookups. Prints a table with the budgets of the issue.
+The ring has 1,000 drives of unequal weight in 3 regions of 4 zones, 2^16 partitions and 3 replicas. The benchmark
+measures the first rebalance, the addition of 10 drives, the loss of one drive, loading the ring file in a new process,
+and lookups. It prints a table of the results and their budgets.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ LOOKUPS = 20_000
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """One line of the table. budget: the most it may be, None when there is none."""
+    """One line of the table. budget: The highest acceptable value, or None if there is no limit."""
 
     name: str
     value: float
@@ -61,7 +62,7 @@ def timed(call, *arguments, **named):
 
 
 def worst_deviation(builder: RingBuilder) -> tuple[float, float]:
-    """(partitions, percent) that a device is off its share: the largest of each over devices more than 1 % off."""
+    """Returns the largest deviation of any drive from its share, in partitions and in percent."""
     counts, per_weight = builder.part_counts(), builder.parts_per_weight()
     off = [(abs(counts[d.id] - d.weight * per_weight), d.weight * per_weight) for d in builder.live_devices()]
     return max(partitions for partitions, _ in off), max(100 * partitions / share for partitions, share in off)
@@ -87,8 +88,8 @@ def building(directory: Path) -> Iterator[Figure]:
     first = builder.to_ring()
     partitions, percent = worst_deviation(builder)
     yield Figure("first rebalance", elapsed_s, "s", 30)
-    yield Figure("device furthest from its share", partitions, "partitions", 1)
-    yield Figure("device furthest from its share", percent, "%")
+    yield Figure("largest deviation from a drive's share", partitions, "partitions", 1)
+    yield Figure("largest deviation from a drive's share", percent, "%")
     yield Figure("partitions with two replicas in a zone", same_zone(first), "", 0)
     partners = Counter(
         pair
@@ -96,9 +97,7 @@ def building(directory: Path) -> Iterator[Figure]:
         for one in held
         for pair in ((one, other) for other in held if other != one)
     )
-    yield Figure(
-        "fewest devices that share partitions with one", min(Counter(one for one, _ in partners).values()), "devices"
-    )
+    yield Figure("fewest replication partners of a drive", min(Counter(one for one, _ in partners).values()), "drives")
     save(first, directory / "first.ring.gz")
     yield Figure("ring file", (directory / "first.ring.gz").stat().st_size / 1e3, "kB")
 
@@ -109,22 +108,24 @@ def building(directory: Path) -> Iterator[Figure]:
         sum(builder.devices[number].weight for number in range(DEVICES, DEVICES + NEW_DEVICES))
         * builder.parts_per_weight()
     )
-    yield Figure("add 10 devices", elapsed_s, "s")
+    yield Figure("add 10 drives", elapsed_s, "s")
     yield Figure(
-        "add 10 devices: moves, of the least possible", moved_replicas(first, builder.to_ring()) / least, "x", 1.1
+        "add 10 drives: moves, relative to the minimum", moved_replicas(first, builder.to_ring()) / least, "x", 1.1
     )
-    yield Figure("add 10 devices: furthest from its share", worst_deviation(builder)[0], "partitions", 1)
-    yield Figure("add 10 devices: two replicas in a zone", same_zone(builder.to_ring()), "", 0)
+    yield Figure("add 10 drives: largest deviation", worst_deviation(builder)[0], "partitions", 1)
+    yield Figure("add 10 drives: two replicas in a zone", same_zone(builder.to_ring()), "", 0)
 
     lost = builder.part_counts()[0]
     second = builder.to_ring()
     builder.remove_device(0)
     elapsed_s, _ = timed(builder.rebalance, now_s=NOW_S + 2 * HOUR_S, seed=3)
-    yield Figure("lose a device", elapsed_s, "s")
-    yield Figure("lose a device: moves, of its partitions", moved_replicas(second, builder.to_ring()) / lost, "x")
+    yield Figure("lose a drive", elapsed_s, "s")
+    yield Figure(
+        "lose a drive: moves, relative to its partitions", moved_replicas(second, builder.to_ring()) / lost, "x"
+    )
 
 
-# Runs in a process of its own, so that the memory of building does not hide that of loading.
+# Runs in a separate process, so that the memory used for building does not hide the memory used for loading.
 _LOADER = """
 import gc, json, sys, time
 from objstore.ring.formats.ring_file import load
@@ -161,7 +162,7 @@ def lookups(path: Path) -> Iterator[Figure]:
     elapsed_s, _ = timed(lambda: [ring.primaries(partition) for partition in partitions])
     yield Figure("primaries of a partition", elapsed_s / LOOKUPS * 1e6, "us")
     elapsed_s, _ = timed(lambda: [list(islice(ring.handoffs(partition), 3)) for partition in partitions])
-    yield Figure("its first three handoffs", elapsed_s / LOOKUPS * 1e6, "us")
+    yield Figure("first three handoffs of a partition", elapsed_s / LOOKUPS * 1e6, "us")
 
 
 def main() -> int:

@@ -1,16 +1,18 @@
-"""What the S3 API adds to a request, beside the Storage API on the same cluster and in turns: CPU time of all servers.
+"""Compares the server CPU time of S3 requests with that of Swift API requests, in alternating runs on one cluster.
 
     python -m benchmarks.s3 [--scale 0.3] [--runs 5] [--rows 1000000] [--dir DIR] [--only get-4k,listing] [--json]
 
-Requests are signed in their headers by version 4, as clients do it by default: with the SHA-256 of a body and its
-CRC32. Wanted: a GET or PUT of 4 KiB at most 1.2 times the Storage API's, a page of 1,000 keys 1.5 times its JSON,
-anywhere in a bucket of 1,000,000, and a page of 1,000 common prefixes three times. The page of folders has a limit of
-its own: 30 ms.
+Requests are signed with Signature Version 4 in their headers, with the SHA-256 and the CRC32 of the body, as clients do
+by default. In the output, "storage" is the Swift API.
 
-Large uploads are compared by their rate, in MiB a second: with a checksum behind an unsigned body, as boto3 sends them
-by default (wanted: 0.8 of a plain PUT's), and 1 GiB in parts by 4 connections (1.0 of one PUT's), which takes 30 GiB of
-disk; beside it, as "objects", the same pieces by as many connections as objects of the Storage API. DeleteObjects is
-compared with ?bulk-delete, in seconds for 1,000 keys.
+The targets, relative to the Swift API, are at most 1.2 for a GET or PUT of 4 KiB, 1.5 times the JSON listing for a page
+of 1,000 keys anywhere in a bucket of 1,000,000, and 3 for a page of 1,000 common prefixes. The page of common prefixes
+also has an absolute limit of 30 ms.
+
+Large uploads are compared by throughput in MiB/s. An unsigned body with a trailing checksum, as boto3 sends by default,
+should reach 0.8 of a plain PUT. A multipart upload of 1 GiB on 4 connections should reach 1.0 of a single PUT; this
+case needs 30 GiB of free space. Its "objects" figure is for the same pieces uploaded as Swift objects on as many
+connections. DeleteObjects is compared with ?bulk-delete, in seconds for 1,000 keys.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ from tests.s3.signing import Signer, unsigned_chunks
 from tests.support.cluster import Cluster, like_a_newcomers
 from tests.support.s3 import signed_headers
 
-_PATIENCE_S = 600.0
+_TIMEOUT_S = 600.0
 _VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 CONNECTIONS = 8
 BODY = bytes(range(256)) * 16
@@ -51,7 +53,11 @@ FOLDERS = 1000
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """name; targets for a run by its number, below the account or the service; what each API is asked."""
+    """One measured operation.
+
+    storage: Returns the Swift request targets below the account, given a run's number.
+    s3: Returns the S3 request targets, given a run's number.
+    """
 
     name: str
     method: str
@@ -69,8 +75,8 @@ class Site:
         host = "{}:{}".format(*cluster.address)
         self._host = ("Host", host)
         self._signer = Signer(KEY, cluster.key(KEY))
-        answer = cluster.ask("PUT", f"{self._login.path}/small", {"X-Auth-Token": self._login.token})
-        assert answer.status in (201, 202), answer
+        response = cluster.ask("PUT", f"{self._login.path}/small", {"X-Auth-Token": self._login.token})
+        assert response.status in (201, 202), response
 
     def storage(self, method: str, targets: Sequence[str], body: bytes = b"") -> Small:
         headers = (self._host, ("X-Auth-Token", self._login.token))
@@ -85,16 +91,16 @@ class Site:
     def large_storage(self, targets: Sequence[str], size: int) -> Large:
         headers = (self._host, ("X-Auth-Token", self._login.token))
         paths = [f"{self._login.path}{target}" for target in targets]
-        return Large(self.cluster.address, "PUT", paths, headers, size, min(2, len(targets)), _PATIENCE_S)
+        return Large(self.cluster.address, "PUT", paths, headers, size, min(2, len(targets)), _TIMEOUT_S)
 
     def large_s3(
         self, targets: Sequence[str], size: int, content: str, headers: Mapping[str, str], body: bytes = b""
     ) -> Large:
-        """content: what is signed of the body."""
+        """content: The value of x-amz-content-sha256."""
         sent = {"host": self._host[1], **headers}
         signed = [sent | self._signer.header("PUT", target, sent, content, time.time()) for target in targets]
         lines = ["".join(f"{name}: {value}\r\n" for name, value in each.items()) for each in signed]
-        return Large(self.cluster.address, "PUT", targets, (), size, min(2, len(targets)), _PATIENCE_S, body, lines)
+        return Large(self.cluster.address, "PUT", targets, (), size, min(2, len(targets)), _TIMEOUT_S, body, lines)
 
     def count(self, most: int) -> int:
         return max(CONNECTIONS, int(most * self._scale))
@@ -127,7 +133,7 @@ class Site:
         return cases
 
     def versions(self) -> dict[str, float]:
-        """Of a page of 1,000 versions, each of an object of its own."""
+        """Measures a listing page of 1,000 versions, each of a different object."""
         client = Client(self.cluster)
         client.ask("PUT", "/versioned")
         client.ask("PUT", "/versioned?versioning", _VERSIONING)
@@ -137,8 +143,10 @@ class Site:
         return self.measured(Case("versions", "GET", lambda _: [ours] * pages, lambda _: [theirs] * pages))
 
     def measured(self, case: Case) -> dict[str, float]:
-        """CPU time of all servers and median latency, per request; of the Storage API and S3 in turns. The ratio is the
-        median of those of single turns: many short ones even out a machine whose speed changes."""
+        """Measures the CPU time of all servers and the median latency per request, alternating between both APIs.
+
+        The ratio is the median of the per-run ratios. Many short runs compensate for a machine whose speed varies.
+        """
         cpu: dict[str, list[float]] = {"storage": [], "s3": []}
         p50: dict[str, list[float]] = {"storage": [], "s3": []}
         for number in range(self._runs):
@@ -165,13 +173,13 @@ class Site:
 
 
 class Uploads:
-    """Rates of large uploads by both APIs in turns."""
+    """Measures the throughput of large uploads, alternating between both APIs."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
 
     def trailer(self) -> dict[str, float]:
-        """Of uploads of 64 MiB whose checksum comes behind them, in chunks of 1 MiB."""
+        """Measures uploads of 64 MiB in chunks of 1 MiB with a trailing checksum."""
         body = os.urandom(MIB) * 64
         pieces = [body[start : start + MIB] for start in range(0, len(body), MIB)]
         value = b64encode(zlib.crc32(body).to_bytes(4, "big")).decode()
@@ -193,9 +201,11 @@ class Uploads:
         return compared(plain, trailing)
 
     def parts(self) -> dict[str, float]:
-        """Of 1 GiB (less by a smaller scale), in one piece and in parts of 16 MiB by 4 connections, with the
-        completion; and of as many objects of 16 MiB. Each has a new name: what is replaced would be deleted while the
-        next one is measured."""
+        """Measures an upload of 1 GiB (less at a smaller scale) in three forms.
+
+        The forms are a single PUT, parts of 16 MiB on 4 connections including the completion, and separate objects of
+        16 MiB. Every upload has a new name, because a replaced object would be deleted during the next measurement.
+        """
         client = Client(self._site.cluster)
         count = self._site.count(64)
         size = count * 16 * MIB
@@ -211,7 +221,7 @@ class Uploads:
             targets = [f"{name}?partNumber={number}&uploadId={upload}" for number in range(1, count + 1)]
             load = self._site.large_s3(targets, size // count, "UNSIGNED-PAYLOAD", {})
             sent_s = run(replace(load, connections=4)).elapsed_s
-            etags = client.etags(name, upload)  # Which a client knows from the answers.
+            etags = client.etags(name, upload)  # Not timed: a real client has them from the responses.
             started = time.monotonic()
             client.complete(name, upload, etags)
             return size / MIB / (begun_s + sent_s + time.monotonic() - started)
@@ -224,7 +234,7 @@ class Uploads:
 
 
 def deletions(cluster: Cluster, count: int) -> dict[str, float]:
-    """Seconds to delete so many objects by one request of each API."""
+    """Measures the seconds needed to delete `count` objects with one request of each API."""
     client = Client(cluster)
     keys = [f"dir{number % 100:02}/file{number:06}" for number in range(count)]
     named = "".join(f"<Object><Key>{key}</Key></Object>" for key in keys)
@@ -242,25 +252,25 @@ def deletions(cluster: Cluster, count: int) -> dict[str, float]:
 
 
 def compared(storage: Callable[[], float], s3: Callable[[], float], **others: Callable[[], float]) -> dict[str, float]:
-    """Medians of three turns. others: measured beside them."""
+    """Returns the medians of three alternating runs. others: Additional measurements to take in each run."""
     turns = [[measure() for measure in (storage, s3, *others.values())] for _ in range(3)]
     ours, theirs, *more = (statistics.median(values) for values in zip(*turns, strict=True))
     return {"storage": ours, "S3": theirs, "ratio": theirs / ours} | dict(zip(others, more, strict=True))
 
 
 def names(rows: int) -> list[str]:
-    """In 1,000 folders."""
+    """Returns `rows` object names, spread over 1,000 folders."""
     each = max(1, rows // FOLDERS)
     return [f"folder-{number // each:04d}/name-{number % each:06d}" for number in range(rows)]
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.s3")
-    parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run")
-    parser.add_argument("--runs", type=int, default=5, help="turns of each small request")
-    parser.add_argument("--rows", type=int, default=1_000_000, help="names in the bucket that is listed")
-    parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made")
-    parser.add_argument("--only", default="", help="cases whose names begin so, separated by commas")
+    parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run")
+    parser.add_argument("--runs", type=int, default=5, help="number of runs of each small request")
+    parser.add_argument("--rows", type=int, default=1_000_000, help="number of keys in the listed bucket")
+    parser.add_argument("--dir", type=Path, help="parent of the cluster's temporary directory")
+    parser.add_argument("--only", default="", help="comma-separated prefixes of the cases to measure")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
     wanted = tuple(word for word in options.only.split(",") if word)

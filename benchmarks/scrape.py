@@ -1,10 +1,10 @@
-"""What clients notice of Prometheus: latency of GETs while all servers are scraped, and while they are not.
+"""Measures the effect of Prometheus scrapes on the latency of GETs.
 
     python -m benchmarks.scrape [--objects 100000] [--seconds 20]
 
-A cluster of one node with so many objects, its daemons at work. One client reads small objects one after the other; in
-every odd second another process asks the proxy and the storage servers for /metrics again and again, which no
-Prometheus does. Budget: p99 grows by at most 5 ms.
+The cluster has one node with the given number of objects, and its daemons are running. One client reads small objects
+sequentially. During every odd second, another process continuously requests /metrics from the proxy and the storage
+servers, which is far more often than Prometheus would. Budget: p99 grows by at most 5 ms.
 """
 
 from __future__ import annotations
@@ -55,20 +55,20 @@ def _is_scraped(now: float) -> bool:
 
 
 def _scrape(servers: Sequence[tuple[str, int]], token: str) -> None:
-    """In a process of its own, until it is killed."""
+    """Scrapes the servers during odd seconds. Runs in its own process until it is killed."""
     while True:
         for server in servers:
             while not _is_scraped(time.time()):
                 time.sleep(0.005)
             connection = http.client.HTTPConnection(*server, timeout=60)
             connection.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"})
-            answer = connection.getresponse()
-            assert answer.read() and answer.status == 200, (server, answer.status)
+            response = connection.getresponse()
+            assert response.read() and response.status == 200, (server, response.status)
             connection.close()
 
 
 def _read(cluster: Cluster, seconds: float) -> tuple[list[float], list[float]]:
-    """Seconds that each GET took, without scrapes and with them."""
+    """Returns the latencies in seconds of the GETs without scrapes and of those with scrapes."""
     assert cluster.request("PUT", "/read")[0] in (201, 202)
     for number in range(_READ):
         assert cluster.request("PUT", f"/read/{number}", b"x" * 4096)[0] == 201
@@ -80,9 +80,9 @@ def _read(cluster: Cluster, seconds: float) -> tuple[list[float], list[float]]:
     while (began := time.time()) < end:
         number += 1
         connection.request("GET", f"{login.path}/read/{number % _READ}", headers={"X-Auth-Token": login.token})
-        answer = connection.getresponse()
-        answer.read()
-        assert answer.status == 200, answer.status
+        response = connection.getresponse()
+        response.read()
+        assert response.status == 200, response.status
         found[_is_scraped(began)].append(time.time() - began)
     connection.close()
     return found

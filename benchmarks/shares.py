@@ -1,4 +1,4 @@
-"""Where a cluster's CPU time goes: into which processes, into the kernel, and by py-spy into which packages."""
+"""Breaks down a cluster's CPU time by process, by kernel time and, with py-spy, by package."""
 
 from __future__ import annotations
 
@@ -12,33 +12,37 @@ from benchmarks.cpu import by_role, kernel_s
 
 KERNEL = "kernel"
 NATIVE = ("--native", "--rate", "200")
-"""With the frames of C, for which a process is stopped at each sample."""
+"""Includes C frames, which requires stopping the process for each sample."""
 RUNNING = ("--nonblocking", "--nolineno", "--rate", "50")
 PYTHON = (*RUNNING, "--gil")
-"""Without the kernel, SQLite and digests. Where many processes wait for a core, RUNNING counts that wait as the time of
-the system call that woke another one."""
+"""Excludes the kernel, SQLite and digests. When many processes wait for a core, RUNNING attributes that wait to the
+system call that woke another process."""
 _GIVES_WAY = ("runtime", "runtime/disk/sync._Context._begin")
-"""It wakes a thread of the kernel, which takes the core: samples there are of waiting, with the interpreter's lock."""
+"""This function wakes a kernel thread that preempts the caller, so its samples show waiting with the GIL held."""
 _SHOWN = 0.02
 _WORKERS_AT_MOST = 4
 
 
 def used_s(pids: Mapping[str, Sequence[int]]) -> Counter[str]:
-    """CPU seconds so far by role, and under KERNEL how many of them all were the kernel's."""
+    """Returns the CPU seconds used so far by each role. The key KERNEL has the system time of all roles together."""
     found: Counter[str] = Counter(by_role(pids))
     found[KERNEL] = sum(kernel_s(pid) for each in pids.values() for pid in each)
     return found
 
 
 def shown(amounts: Mapping[str, float], total: float, most: int | None = None) -> str:
-    """The largest, as per cent."""
+    """Formats the largest amounts as percentages of the total."""
     largest = Counter(amounts).most_common(most)
     return ", ".join(f"{name} {100 * amount / total:.0f}" for name, amount in largest if amount >= _SHOWN * total)
 
 
 class Profile:
-    """py-spy on the processes of some roles until stop(); needs py-spy in PATH and the right to trace. It writes a file
-    of stacks for each. manner: NATIVE, RUNNING or PYTHON."""
+    """Runs py-spy on the processes of some roles until stop(), and writes one file of stacks per process.
+
+    py-spy must be in PATH and have permission to trace the processes.
+
+    manner: NATIVE, RUNNING or PYTHON.
+    """
 
     def __init__(
         self, folder: Path, pids: Mapping[str, Sequence[int]], roles: Iterable[str], manner: Sequence[str]
@@ -58,12 +62,15 @@ class Profile:
 
     def stop(self) -> None:
         for child in self._children:
-            child.send_signal(signal.SIGINT)  # Then py-spy writes its file.
+            child.send_signal(signal.SIGINT)  # py-spy writes its file on SIGINT.
         for child in self._children:
             child.wait(30)
 
     def samples(self) -> Counter[tuple[str, str]]:
-        """After stop(): by package and function of ours. What that calls of libraries and the kernel is its own."""
+        """Returns the sample counts by objstore package and function. Call it after stop().
+
+        Time in libraries and in the kernel is attributed to the calling function.
+        """
         found: Counter[tuple[str, str]] = Counter()
         for file in filter(Path.exists, self._files.values()):
             for line in file.read_text().splitlines():
@@ -74,7 +81,10 @@ class Profile:
 
 
 def _innermost(frames: Sequence[str]) -> tuple[str, str]:
-    """frames: `function (file)`. The event loop lies at the bottom of a process, and has no function of ours inside."""
+    """Returns the innermost objstore package and function of a stack whose frames have the form `function (file)`.
+
+    Samples inside the event loop are attributed to eventlet, not to the function that started the loop.
+    """
     for frame in reversed(frames):
         function, _, file = frame.removesuffix(")").partition(" (")
         if "/eventlet/hubs/" in file:

@@ -1,16 +1,19 @@
-"""The speed budgets: CPU per operation, rate and latency of a whole default cluster on this machine.
+"""Checks the performance budgets: CPU per operation, throughput and latency of a default cluster on this machine.
 
     python -m benchmarks.speed [--only get-4k,put-64m] [--before COMMIT] [--json] [--dir DIR] [--profile OUT]
 
-Starts the servers of two clusters, a strong and an available one (objstore up --no-daemons, four nodes, three replicas,
-fsync on) in a temporary directory, and loads them in turns from client processes whose CPU is not counted. Every figure
-is the median of several runs after one warm-up run of the same size. CPU is user plus system time of all server
-processes, by role. With --daemons the replicators, auditors and the like run as well, and look at everything that the
-load has just changed. With --before the other cluster is a new one of that commit, installed for this run.
+The benchmark starts two clusters in a temporary directory, one with `strong` and one with `available` consistency
+(objstore up --no-daemons, four nodes, three replicas, fsync on). Client processes, whose CPU time is not counted, load
+them alternately. Every figure is the median of several runs after one warm-up run of the same size. CPU is the user
+plus system time of all server processes, by role.
 
-Wanted of the strong one, beside the other: GET and HEAD at most 1.25 times as dear, PUT and DELETE of small objects
-1.10, all else what cannot be told from noise. A page during writes, and a PUT with a condition, take at most twice as
-long as without: these two are also measured in turns with their plain form, on the strong cluster.
+With --daemons, the replicators, auditors and other daemons also run, and process everything that the load changes. With
+--before, the second cluster runs the given commit, which is installed for this run.
+
+The targets for the strong cluster, relative to the other, are at most 1.25 times the cost for GET and HEAD, 1.10 for
+PUT and DELETE of small objects, and no measurable difference for the rest. A listing during writes and a conditional
+PUT should take at most twice as long as their plain forms. These two cases are therefore also measured alternately with
+their plain forms on the strong cluster.
 """
 
 from __future__ import annotations
@@ -43,7 +46,7 @@ LISTING_ROWS = 10_000
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """At most `cpu_ms` per unit (an operation, or a MiB) and at least `rate` of them each second; None: no budget."""
+    """At most `cpu_ms` per unit (an operation or a MiB), and at least `rate` units per second unless it is None."""
 
     cpu_ms: float
     rate: float | None
@@ -52,7 +55,8 @@ class Budget:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """One run. cpu_ms: per unit, by role. rate: units each second. Latencies in milliseconds, per operation."""
+    """The result of one run. cpu_ms is per unit and by role, rate is in units per second, and latencies are per
+    operation."""
 
     cpu_ms: Mapping[str, float]
     rate: float
@@ -68,8 +72,12 @@ class Figures:
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """name; budget; `load(bench run number)` gives the load of one run; `before` and `after` are not measured. plain:
-    the name of the bench that does the same without what makes this one dearer."""
+    """One measured operation.
+
+    load: Returns the load for a run, given the run's number.
+    before, after: Set-up and clean-up, which are not measured.
+    plain: The name of the benchmark that performs the same operation without the feature under test.
+    """
 
     name: str
     title: str
@@ -82,8 +90,12 @@ class Bench:
 
 
 class Result(NamedTuple):
-    """ratio: of their CPU time; p50_ratio: of their latency. Both are the median of those of single turns. to_plain:
-    with the plain form of the bench as the other."""
+    """The comparison of two benchmarks.
+
+    ratio: The median of the per-run ratios of CPU time.
+    p50_ratio: The median of the per-run ratios of latency.
+    to_plain: The comparison with the benchmark's plain form.
+    """
 
     bench: Bench
     strong: Figures
@@ -94,7 +106,7 @@ class Result(NamedTuple):
 
 
 class Writer:
-    """A client that puts one object after the other, between start() and stop()."""
+    """A client that uploads objects sequentially between start() and stop()."""
 
     def __init__(self, put: Callable[[str], object]) -> None:
         self._put = put
@@ -115,7 +127,7 @@ class Writer:
 
 
 class Site:
-    """The cluster under load, and the loads we put on it."""
+    """A cluster under test and the loads for it."""
 
     def __init__(self, cluster: Cluster, login: Login, scale: float, large_connections: int) -> None:
         self._cluster = cluster
@@ -130,9 +142,9 @@ class Site:
             self._expect_created(container)
 
     def _expect_created(self, container: str) -> None:
-        answer = self._cluster.ask("PUT", f"{self._login.path}/{container}", self._token)
-        if answer.status not in (201, 202):
-            raise LoadError(f"PUT {container}: {answer.status} {answer.body[:200]!r}")
+        response = self._cluster.ask("PUT", f"{self._login.path}/{container}", self._token)
+        if response.status not in (201, 202):
+            raise LoadError(f"PUT {container}: {response.status} {response.body[:200]!r}")
 
     def pids(self) -> dict[str, list[int]]:
         return self._cluster.pids_by_role()
@@ -140,7 +152,7 @@ class Site:
     def _small(
         self, method: str, names: Sequence[str], body: bytes = b"", container: str = "small", **more: str
     ) -> Small:
-        """more: headers."""
+        """more: Additional request headers."""
         paths = [f"{self._login.path}/{container}/{name}" for name in names]
         headers = (*self._headers, *((name.replace("_", "-"), value) for name, value in more.items()))
         return Small(self._address, method, paths, headers, body, CONNECTIONS)
@@ -156,7 +168,7 @@ class Site:
         return [f"{prefix}/{number:06d}" for number in range(count)]
 
     def _ensure(self, key: str, load: Small | Large) -> None:
-        """Upload what a bench reads or deletes, once."""
+        """Uploads the objects that a benchmark reads or deletes, unless they were uploaded already."""
         if key not in self._have:
             run(load)
             self._have.add(key)
@@ -202,7 +214,7 @@ class Site:
             Bench("delete", "DELETE", Budget(2.5, 500, "op"), 1,
                   lambda number: self._small("DELETE", self._names(f"doomed{number}", writes)), doomed),
             Bench("listing", "JSON listing, page of 10,000", Budget(60, None, "op"), 1, page, listing),
-            Bench("busy-listing", "that page during writes, with their CPU", Budget(120, None, "op"), 1, page,
+            Bench("busy-listing", "the same during writes, including their CPU", Budget(120, None, "op"), 1, page,
                   written_listing, writer.stop, plain="listing"),
             *self._transfers("64m", 64, self._count(16), self._large_connections),
             *self._transfers("1g", 1024, 1, 1),
@@ -229,7 +241,7 @@ class Site:
 
 
 def once(bench: Bench, site: Site, number: int) -> Figures:
-    """One run of a bench. number: what it uploads or deletes is that run's own."""
+    """Performs one run of a benchmark. `number` makes the names that it uploads or deletes unique."""
     bench.before(number)
     pids = site.pids()
     before = by_role(pids)
@@ -240,7 +252,7 @@ def once(bench: Bench, site: Site, number: int) -> Figures:
 
 
 def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int, first_number: int = 0) -> Result:
-    """Two benches, each on its site, after a warm-up; who is first changes with every run."""
+    """Measures two benchmarks, each on its own site, after a warm-up. Their order alternates with every run."""
     found: tuple[list[Figures], list[Figures]] = [], []
     for number in range(runs + 1):
         for index in (0, 1) if number % 2 else (1, 0):
@@ -254,7 +266,10 @@ def measure(benches: Sequence[Bench], sites: Sequence[Site], runs: int, first_nu
 
 
 def with_plain(result: Result, site: Site, runs: int) -> Result:
-    """Rows of the table are measured minutes apart, and a machine changes more in that time than they differ."""
+    """Adds a direct comparison with the benchmark's plain form, if it has one.
+
+    Rows of the table are measured minutes apart, and a machine's speed drifts by more than the rows differ.
+    """
     plain = next((bench for bench in site.benches() if bench.name == result.bench.plain), None)
     if plain is None:
         return result
@@ -274,7 +289,7 @@ def _figures(bench: Bench, outcome: Outcome, used_s: Mapping[str, float]) -> Fig
 
 
 def _median(figures: Sequence[Figures]) -> Figures:
-    """The run whose total CPU is the median one, with the median of every other figure."""
+    """Returns the CPU figures of the run with the median total, and the median of every other figure."""
     middle = sorted(figures, key=lambda each: each.total_cpu_ms)[len(figures) // 2]
     return Figures(
         cpu_ms=middle.cpu_ms,
@@ -310,7 +325,7 @@ def table(results: Sequence[Result], other_name: str) -> str:
         )
     for each in (result.to_plain for result in results if result.to_plain is not None):
         lines.append(
-            f"\n{each.bench.name} in turns with {each.bench.plain}: "
+            f"\n{each.bench.name} compared with {each.bench.plain}: "
             f"{each.p50_ratio:.2f} times the p50, {each.ratio:.2f} times the CPU"
         )
     return "\n".join(lines)
@@ -333,17 +348,19 @@ def as_json(results: Sequence[Result], other_name: str) -> str:
 
 
 def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.speed", description="Speed budgets of a whole cluster.")
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.speed", description="Checks a cluster's performance budgets."
+    )
     parser.add_argument("--only", default="", help="comma-separated: get-4k,head,put-4k,delete,listing,get-64m,…")
-    parser.add_argument("--scale", type=float, default=1.0, help="share of the requests of a full run (default 1)")
-    parser.add_argument("--runs", type=int, default=3, help="after the warm-up (default 3)")
+    parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run (default 1)")
+    parser.add_argument("--runs", type=int, default=3, help="number of runs after the warm-up (default 3)")
     parser.add_argument("--large-connections", type=int, default=2, help="connections for 64 MiB objects (default 2)")
-    parser.add_argument("--dir", type=Path, help="where the cluster's temporary directory is made (a real disk)")
+    parser.add_argument("--dir", type=Path, help="parent of the temporary directory; use a real drive")
     parser.add_argument("--options", default="", help="flags for objstore init, such as '--proxy-workers 2'")
-    parser.add_argument("--daemons", action="store_true", help="with replicators and the like at work beside them")
-    parser.add_argument("--before", metavar="COMMIT", help="beside a cluster of that commit, not an available one")
+    parser.add_argument("--daemons", action="store_true", help="also run the replicators and other daemons")
+    parser.add_argument("--before", metavar="COMMIT", help="compare with this commit, not with `available` consistency")
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
-    parser.add_argument("--profile", type=Path, metavar="FOLDER", help="record py-spy profiles of the servers there")
+    parser.add_argument("--profile", type=Path, metavar="FOLDER", help="write py-spy profiles of the servers to FOLDER")
     options = parser.parse_args(argv)
     if options.before and not releases.is_in_history(options.before):
         parser.error(f"--before: this clone has no commit {options.before}")
@@ -373,7 +390,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
                 if not wanted or benches[0].name in wanted:
                     tell(f"  {benches[0].title}")
                     results.append(with_plain(measure(benches, sites, options.runs), sites[0], options.runs))
-        # Before its files go, which on some disks takes longer than all the rest.
+        # Print before the files are removed, which on some drives takes longer than the benchmark.
         print((as_json if options.json else table)(results, other_name), file=stdout, flush=True)
     except (AssertionError, LoadError) as error:
         tell(f"speed: {error}")

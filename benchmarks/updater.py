@@ -1,9 +1,9 @@
-"""How fast deferred container rows drain: a cluster, many pending files on one node, one pass of its object updater.
+"""Measures how fast one pass of the object updater delivers a large backlog of deferred container updates.
 
     python -m benchmarks.updater [--rows 100000] [--containers 10] [--nodes 4]
 
-Budget: 5,000 rows a second, and the listings complete afterwards. CPU is that of the updater and of all container
-servers together; every row is stored three times.
+Budget: 5,000 rows per second, with complete listings afterwards. CPU time is reported for the updater and for all
+container servers together. Every row is stored three times.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ def _drain(cluster: Cluster, row_count: int, container_count: int, stdout: TextI
     names = [f"c{number}" for number in range(container_count)]
     for name in names:
         assert cluster.ask("PUT", f"{login.path}/{name}", token).status == 201
-    # The node's own updater makes one pass soon after the start, and then none for a day.
-    until(lambda: _passes(cluster.directory.root) > 0, "the node's own updater has had its pass")
+    # The node's own updater makes one pass soon after it starts, and then none for a day.
+    until(lambda: _passes(cluster.directory.root) > 0, "the node's own updater has finished its first pass")
     _defer(cluster.directory.root, account, names, row_count)
     servers = [process.pid for process in cluster.processes() if process.role == "container"]
     before, started = sum(map(cpu_s, servers)), time.monotonic()
@@ -67,12 +67,12 @@ def _drain(cluster: Cluster, row_count: int, container_count: int, stdout: TextI
     while updater.poll() is None:
         cpu = max(cpu, cpu_s(updater.pid))
         time.sleep(0.02)
-    said = updater.communicate()
+    output = updater.communicate()
     elapsed = time.monotonic() - started
     server_cpu = sum(map(cpu_s, servers)) - before
     listed = sum(_count(cluster, f"{login.path}/{name}", token) for name in names)
     rate = row_count / elapsed
-    print(said[0].strip(), said[1].strip(), file=stdout)
+    print(output[0].strip(), output[1].strip(), file=stdout)
     print(
         f"{row_count} rows in {elapsed:.1f} s: {rate:.0f} rows/s; CPU per 1000 rows: updater "
         f"{cpu / row_count * 1e6:.0f} ms, container servers {server_cpu / row_count * 1e6:.0f} ms; listed: {listed}",
@@ -87,7 +87,7 @@ def _passes(directory: Path) -> int:
 
 
 def _defer(directory: Path, account: str, names: Sequence[str], row_count: int) -> None:
-    """What an object server leaves behind while container servers are away, without its syncs."""
+    """Writes the files that an object server creates while the container servers are down, but without fsync."""
     secrets = load_cluster(directory / "etc").secrets
     base = directory / "nodes" / "n1" / "d1" / "async_pending"
     assert not base.exists() or not any(base.iterdir())
@@ -112,7 +112,7 @@ def _defer(directory: Path, account: str, names: Sequence[str], row_count: int) 
 
 
 def _count(cluster: Cluster, path: str, token: dict[str, str]) -> int:
-    """Objects a client finds in a listing, page by page."""
+    """Returns the number of objects in a container listing, reading it page by page."""
     found, marker = 0, ""
     while True:
         page = json.loads(cluster.ask("GET", f"{path}?format=json&marker={marker}", token).body)
