@@ -1,4 +1,4 @@
-"""objstore: a replicated object storage cluster that speaks the OpenStack Swift API.
+"""objstore: a replicated object storage cluster with the S3 and OpenStack Swift APIs.
 
 Read doc/architecture.md first. The layers it draws are kept by tests/unit/test_architecture.py.
 """

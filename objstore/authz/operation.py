@@ -23,7 +23,7 @@ class GrantedBy(Enum):
     """Which rules can grant a permission. A Deny in a policy refuses each kind."""
 
     ANY_RULE = "the caller's rights in the account, a policy or an ACL"
-    MAIN_GRANT = "a policy, or the rights or ACL that grant the main permission; ACLs have no word for this one"
+    MAIN_GRANT = "a policy, or the rights or ACL that grant the main permission; ACLs cannot express this one"
     DEFAULT = "none is needed; the permission exists so that a policy can deny it"
     ACCOUNT_RIGHTS = "only the caller's rights in the account; S3 has no action that covers the effect"
 

@@ -108,7 +108,7 @@ def _module_of(command: str) -> str:
 def _usage(argv: Sequence[str], terminal: Terminal) -> int:
     parser = argparse.ArgumentParser(
         prog="objstore",
-        description="A replicated object store that speaks the OpenStack Swift API.",
+        description="A replicated object store with the S3 and OpenStack Swift APIs.",
         epilog=_EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )

@@ -95,7 +95,7 @@ def are_here(digits: str, length: int, wanted: Sequence[CollectItem]) -> list[bo
     length: The size of the response body, in bytes.
     """
     if len(digits) != len(wanted) or not set(digits) <= {"0", "1"}:
-        raise ValueError(f"{digits[:80]!r} does not say which of {len(wanted)} objects are here")
+        raise ValueError(f"{digits[:80]!r} is not a valid presence list for {len(wanted)} objects")
     found = [digit == "1" for digit in digits]
     announced = total_bytes(each for each, is_here in zip(wanted, found, strict=True) if is_here)
     if announced != length:

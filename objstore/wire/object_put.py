@@ -257,7 +257,7 @@ class FramedBody:
         """
         while self._fill():
             if len(self._buffer) > MAX_FOOTER_BYTES:
-                raise BadFooters("too much after the footers")
+                raise BadFooters("too much data follows the footers")
         self._source.begin_next_sequence(Offers(commit=True, footers=True).headers())
         self._is_source_done = False
         self._buffer.clear()
@@ -272,7 +272,7 @@ class FramedBody:
         """Reads the rest of the request, so that the connection can be reused."""
         while self._fill():
             if len(self._buffer) > MAX_FOOTER_BYTES:
-                raise BadFooters("too much after the footers")
+                raise BadFooters("too much data follows the footers")
 
     def _begin(self) -> None:
         self._is_begun = True

@@ -130,7 +130,7 @@ class UserFile:
         if entry is None or by_id is not None:
             raise UserError(
                 f"{self._file.path}: [{self._file.section}] has {by_id or f'no {_TOKEN_KEYS}'}: change its keys by "
-                f"hand, or give it a line {_TOKEN_KEYS} = KEY (32 random bytes in base64url) on every node"
+                f"hand, or add the line {_TOKEN_KEYS} = KEY (32 random bytes in base64url) on every node"
             )
         if "\n" in entry.value:
             raise UserError(f"{entry.file}:{entry.line}: the value spans several lines; edit it manually")

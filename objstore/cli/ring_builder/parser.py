@@ -88,7 +88,7 @@ def make_parser() -> argparse.ArgumentParser:
         epilog=f"example: {_PROGRAM} {EXAMPLES['create']}\n\n{_EPILOG}",
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("builder_file", help="name.builder; the ring beside it is name.ring.gz")
+    parser.add_argument("builder_file", help="NAME.builder; its ring is NAME.ring.gz in the same directory")
     commands = parser.add_subparsers(dest="command", metavar="command")
     for name, help_text in _HELP.items():
         command = commands.add_parser(
@@ -127,7 +127,9 @@ def _add_own_arguments(command: argparse.ArgumentParser, name: str) -> None:
         command.add_argument("replicas", type=float)
         command.add_argument("min_part_hours", type=int)
     elif name == "rebalance":
-        command.add_argument("-f", "--force", action="store_true", help="save even when less than 1 %% is gained")
+        command.add_argument(
+            "-f", "--force", action="store_true", help="save even if the improvement is less than 1 %%"
+        )
         command.add_argument("-s", "--seed", help="the same seed gives the same ring")
         command.add_argument("-d", "--debug", action="store_true", help="print details of the rebalance")
     elif name == "set_replicas":

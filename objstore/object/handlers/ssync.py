@@ -165,7 +165,7 @@ class SsyncHandler:
                 offers = []
             if is_end:
                 return wanted
-        raise BadLine("more offers than are allowed at once")
+        raise BadLine("too many offers in one session")
 
     def _offer(self, session: _Session, line: str) -> Offer:
         offer = Offer.parse(line)

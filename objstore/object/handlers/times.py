@@ -48,7 +48,7 @@ class TimesHandler:
         except Exception as error:  # Each line is a request boundary.
             status = status_of(error)
             if status is None:
-                context.logger.exception("question=%r: unexpected error", question)
+                context.logger.exception("query=%r: unexpected error", question)
             return response_line(status or HTTPStatus.INTERNAL_SERVER_ERROR, {})
         return response_line(response.status, response.headers)
 

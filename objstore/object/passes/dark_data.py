@@ -93,7 +93,7 @@ class DarkData:
         if not is_dark:
             self._counts["listed" if not why else "undecided"] += 1
             if why:
-                _log.debug("name=%r: cannot tell whether it is dark: %s", seen.address.name, why)
+                _log.debug("name=%r: cannot determine whether it is dark data: %s", seen.address.name, why)
             return KEEP
         self._counts["dark"] += 1
         action = self._settings.action
@@ -147,7 +147,7 @@ def _listed(reply: Reply | NodeFailure, policy_index: int) -> tuple[list[object]
         if known is None:
             return [], f"{where} has no database of its container"
         if known != policy_index:
-            return [], f"{where} has its container deleted in another policy"
+            return [], f"{where} reports its container as deleted in another policy"
         return [], ""
     if not reply.is_success:
         return [], f"{where}: {reply.status}"

@@ -118,7 +118,7 @@ class StreamedUpload:
         if length:
             if self.digest.size < length:
                 # The servers would treat the next bytes as the rest of the body.
-                raise ClientDisconnected(f"{self.digest.size} bytes of {length} came")
+                raise ClientDisconnected(f"the body ended after {self.digest.size} of {length} bytes")
             sinks.push_to_all((_CRLF,))
         return True
 

@@ -30,7 +30,7 @@ def parsed_object(data: bytes, what: str) -> dict[str, Any]:
 
 def check_size(size: int, what: str) -> None:
     if size > MAX_JSON_BYTES:
-        raise InvalidRing(f"announces {size} bytes of {what}: at most {MAX_JSON_BYTES} are read")
+        raise InvalidRing(f"announces {size} bytes of {what}: the limit is {MAX_JSON_BYTES}")
 
 
 def written(value: object) -> bytes:

@@ -24,7 +24,7 @@ def full_table_bytes(part_shift: int, row_count: int, id_bytes: int) -> int:
         raise InvalidRing(f"replica_count is {row_count}: expected 1 to {MAX_REPLICAS}")
     size = row_count * id_bytes << (HASH_BITS - part_shift)
     if size > MAX_TABLE_BYTES:
-        raise InvalidRing(f"announces a table of {size} bytes: at most {MAX_TABLE_BYTES} are read")
+        raise InvalidRing(f"announces a table of {size} bytes: the limit is {MAX_TABLE_BYTES}")
     return size
 
 

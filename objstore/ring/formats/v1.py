@@ -44,7 +44,7 @@ def read(reader: GzipReader) -> Ring:
     table = reader.read_up_to(full)
     row_bytes = full // row_count
     if len(table) < max(row_bytes, full - row_bytes + _ID_BYTES) or len(table) % _ID_BYTES:
-        raise InvalidRing(f"has a table of {len(table)} bytes: expected {full}, or less by a part of the last row")
+        raise InvalidRing(f"has a table of {len(table)} bytes: expected {full}, or fewer if the last row is partial")
     reader.finish()
     rows = rows_of(table, header.part_shift, _ID_BYTES, byteorder)
     check_assignment(rows, devices)

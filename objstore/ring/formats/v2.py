@@ -61,7 +61,7 @@ class _Sections:
         prefix = self._reader.read(_LENGTH.size, f"length of {name}")
         (size,) = _LENGTH.unpack(prefix)
         if size > most:
-            raise InvalidRing(f"announces {size} bytes of {name}: at most {most} are read")
+            raise InvalidRing(f"announces {size} bytes of {name}: the limit is {most}")
         data = self._reader.read(size, name)
         start = self._position
         self._position += _LENGTH.size + size

@@ -485,14 +485,16 @@ class Supervisor:
                 _signal(child, signal.SIGTERM)
                 child.kill_at = time.monotonic() + self._options.grace_s + _KILL_MARGIN_S
         self._close_unused()
-        self._report(f"node {node}: {'killed' if message.get('kill') else 'stopped'}, held down until it is started")
+        self._report(
+            f"node {node}: {'killed' if message.get('kill') else 'stopped'}; it stays down until it is started"
+        )
         return {"ok": True, "pids": [child.pid for child in children if child.pid]}
 
     def _start_node(self, message: Message) -> Message:
         node = str(message.get("node"))
         held = [child for child in self._children if child.program.node == node and child.state == "held"]
         if not held:
-            return {"ok": False, "error": f"node {node!r} is not held down"}
+            return {"ok": False, "error": f"node {node!r} is not stopped"}
         if any(child.pid for child in held):
             return {"ok": False, "error": f"node {node!r} is still stopping"}
         try:

@@ -38,7 +38,7 @@ def _sizes(text: str) -> tuple[int, ...]:
     return tuple(sizes)
 
 
-_age_or_auto = SettingType(_age, "auto, or seconds; 0 leaves them alone")
+_age_or_auto = SettingType(_age, "auto, or seconds; 0 keeps the files")
 _byte_sizes = SettingType(_sizes, "numbers of bytes separated by commas")
 
 
@@ -75,7 +75,7 @@ class ObjectAuditorSettings(DaemonSettings):
     )
     temporary_age: float = setting(
         "86400",
-        SettingType(_temporary_age, "seconds, 3600 or more; 0 leaves them alone"),
+        SettingType(_temporary_age, "seconds, 3600 or more; 0 keeps the files"),
         "Age in seconds at which files in a drive's tmp/ are removed. Interrupted uploads and database transfers "
         "leave them there.",
     )
