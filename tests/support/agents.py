@@ -1,11 +1,11 @@
-"""Nodes of a cluster whose agents serve in this process' hub, by TLS on loopback addresses; nothing else of them runs.
+"""Cluster nodes whose agents run in this process's hub and serve TLS on loopback addresses. No other service runs.
 
     with Agents(tmp_path) as agents:
         first = agents.first()
         second = agents.join("z2")
         first.round()
 
-What blocks runs in native threads, as in the real process, while the hub of the test serves.
+Blocking calls run in native threads, as in the real process, while the test's hub serves requests.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _PROXY, _NODE = 1, 10
 
 
 class Node:
-    """A directory and, between start() and stop(), its agent."""
+    """A node's directory and, between start() and stop(), its agent."""
 
     def __init__(self, agents: Agents, directory: ClusterDirectory, ip: str) -> None:
         self.directory = directory
@@ -72,14 +72,14 @@ class Node:
 
     @property
     def calls(self) -> AgentRpc:
-        """To ask others as this node does."""
+        """Returns a client that calls other agents as this node."""
         return AgentRpc(ClusterKeyStore(self.etc, Fs()).signing, self.id, round_s=PATIENCE_S)
 
     def client(self) -> CoordinatorClient:
         return connect(self.directory)
 
     def start(self, fs: Fs | None = None) -> Node:
-        """fs: the agent's, of a test that breaks it."""
+        """fs: The agent's file system, for tests that inject faults."""
         self.agent = service.open_agent(
             self.directory,
             call_with_timeout,
@@ -109,7 +109,7 @@ class Node:
         ended()
 
     def round(self) -> None:
-        """As the process does every few seconds."""
+        """Runs one round, as the agent process does every few seconds."""
         assert self.agent is not None
         self._agents.blocking(self.agent.round)
 
@@ -118,7 +118,7 @@ class Node:
 
 
 class Agents:
-    """exchange: what a joining node's requests go through; tests put themselves in between."""
+    """The nodes of one cluster. A joining node sends its requests through `exchange`, which tests can intercept."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -144,15 +144,15 @@ class Agents:
 
     @property
     def port(self) -> int:
-        """Of every agent, each on its own address."""
+        """The port of every agent. Each agent has its own address."""
         return self._ports.first
 
     def blocking(self, call: Callable[..., T], *arguments: Any) -> T:
-        """Run what blocks while the hub serves."""
+        """Runs a blocking call in a native thread while the hub keeps serving."""
         return self._pool.run(call, *arguments)
 
     def first(self, *, weight: int | None = None, ip: str = "127.0.0.1", **plan: Any) -> Node:
-        """The first node, which holds the builders; its agent runs."""
+        """Creates the first node, which is the ring coordinator, and starts its agent."""
         directory = ClusterDirectory(self.root / "c1")
         found = drives.prepare_drives([self.root / "m1" / "d1"], Fs())
         first = FirstNode("z1", found, ip, self.port, weight=weight)
@@ -174,7 +174,7 @@ class Agents:
         return JoinPlan(**(fields | changes))
 
     def join(self, zone: str = "", *, fs: Fs | None = None, **changes: Any) -> Node:
-        """One more node, by a token of its own; its agent runs. Raises what joining.join does."""
+        """Joins another node with a new token and starts its agent. Raises the errors of joining.join."""
         number = len(self.nodes) + 1
         directory = ClusterDirectory(self.root / f"c{number}")
         plan = self.plan(number, zone or f"z{number}", **changes)
@@ -182,7 +182,7 @@ class Agents:
         return self._node(directory, plan.ip)
 
     def new_token(self) -> join_token.Token:
-        """The first node's, then others."""
+        """Returns the first node's initial token, and a new token on every later call."""
         if self.token is not None:
             found, self.token = self.token, None
             return found

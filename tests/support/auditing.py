@@ -1,4 +1,4 @@
-"""One pass of the object auditor over a directory of devices, unpaced and in order."""
+"""Runs one pass of the object auditor over a directory of drives, in order and without rate limits."""
 
 from objstore.core.policy import Policies, Policy
 from objstore.daemon.pass_ import EVERYTHING, PassReport
@@ -20,7 +20,7 @@ def make_auditor(root, clock, fs=None, watchers=(), **settings):
 
 
 def audit(auditor, scope=EVERYTHING):
-    """One whole pass: (counts added up, recon entries)."""
+    """Runs one complete pass. Returns the summed counts and the recon entries."""
     total = {}
     jobs = list(auditor.jobs(scope))
     for job in jobs:

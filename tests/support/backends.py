@@ -1,4 +1,4 @@
-"""Account and container servers in this process, on temporary devices."""
+"""Account and container servers in this process, on temporary drives."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def container_server(
     unresponsive: Any = None,
     **options: str,
 ) -> BackendApp:
-    """send: what stands in for account servers; by default they answer 201."""
+    """send: A stub for the account servers. The default responds with 201."""
     return make_container_app(
         _settings(ContainerServerSettings, root, options),
         Cluster(root, SECRETS, POLICIES, limits or Limits()),

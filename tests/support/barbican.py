@@ -1,4 +1,4 @@
-"""A stand-in for Keystone and Barbican in one server: a token for a password, and payloads of secrets.
+"""A fake Keystone and Barbican in one server. It issues a token for a password and serves the payloads of secrets.
 
 Source: docs.openstack.org/api-ref/identity/v3; docs.openstack.org/barbican/latest/api/reference/secrets.html.
 """
@@ -18,7 +18,12 @@ TOKEN = "planted-token"
 
 @dataclass
 class FakeBarbican:
-    """payloads: by UUID. catalog: of the token's answer; None: one with this server. status: given for any secret."""
+    """The state of the fake server.
+
+    payloads: The secrets, by UUID.
+    catalog: The catalog in token responses. None gives a catalog that names this server.
+    status: A status to return for every secret.
+    """
 
     url: str = ""
     payloads: dict[str, bytes] = field(default_factory=dict)

@@ -1,4 +1,4 @@
-"""A whole pipeline with both APIs in this process, over real storage servers on loopback: users, ACLs and policies."""
+"""A complete in-process pipeline with both APIs, users, ACLs and policies, over real storage servers on loopback."""
 
 from __future__ import annotations
 
@@ -45,15 +45,18 @@ def parsed(kind, **pairs):
 
 
 class _Body(io.BytesIO):
-    """A request's body that can be read by lines, as the server's can."""
+    """A request body that supports reading by lines, as the server's does."""
 
     def continue_with(self, headers):
         pass
 
 
 class Site(ProxyClient):
-    """who: account:user, None for an anonymous client. address: the client's. system: a client below the auth filter
-    and the gatekeeper, to which no rule applies and which sees system metadata."""
+    """A client of the pipeline. The `who` argument of its methods is account:user, or None for an anonymous client.
+
+    address: The client's address.
+    system: A client below the auth filter and the gatekeeper. It bypasses all rules and sees system metadata.
+    """
 
     def __init__(self, proxy, **settings):
         app = VersionedWrites(Symlink(proxy.app, SymlinkSettings()), VersionedWritesSettings(), Limits())
@@ -74,7 +77,7 @@ class Site(ProxyClient):
         return super().request(method, path, headers, body, query, chunks, made)
 
     def s3(self, who, method, target, body=b"", **headers):
-        """An S3 client's request; headers as x_amz_acl="private". who may also be a Signer."""
+        """Sends an S3 request. Headers are given as x_amz_acl="private". `who` may also be a Signer."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         if who is not None:
             signer = who if isinstance(who, Signer) else Signer(who, "secret")
@@ -83,7 +86,7 @@ class Site(ProxyClient):
         return self.request(method, unquote(path, encoding="latin-1"), {"host": HOST, **named}, body, query)
 
     def swift(self, who, method, path, body=b"", query="", **headers):
-        """A request of the Storage API, in the account main."""
+        """Sends a Swift API request to the account `main`."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         if who is not None:
             named["x-auth-token"] = self._token(who)
@@ -96,7 +99,7 @@ class Site(ProxyClient):
         return self._tokens[who]
 
     def bucket(self, **headers):
-        """A new one of main:owner; its name."""
+        """Creates a bucket owned by main:owner and returns its name."""
         name = f"bucket-{next(_numbers)}"
         answer = self.s3("main:owner", "PUT", f"/{name}", **headers)
         assert answer.status == 200, answer

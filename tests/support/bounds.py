@@ -1,6 +1,6 @@
-"""Bounds for fuzzers: no example takes a second of CPU, and all of them together do not make the process grow.
+"""Resource bounds for fuzz tests: each example uses less than a second of CPU, and the process does not grow.
 
-CPU time of the thread, not time that passes: a busy machine fails nobody.
+The bounds use the thread's CPU time instead of elapsed time, so that a busy machine does not fail a test.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def a_second() -> Iterator[None]:
 
 
 def each_within_a_second(test: Callable[..., None]) -> Callable[..., None]:
-    """Of a test under @given: every example is."""
+    """Decorates a test under @given so that each example must finish within a second of CPU time."""
 
     @functools.wraps(test)
     def bounded(*args: object, **kwargs: object) -> None:
@@ -41,7 +41,7 @@ def each_within_a_second(test: Callable[..., None]) -> Callable[..., None]:
 
 @contextmanager
 def memory() -> Iterator[None]:
-    """Of this process: how far its peak rises inside."""
+    """Bounds the growth of this process's peak memory within the block."""
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     yield
     grown = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before
@@ -50,7 +50,7 @@ def memory() -> Iterator[None]:
 
 @contextmanager
 def no_stall(most_s: float = STALL_S_MAX) -> Iterator[None]:
-    """No green thread uses more than most_s of CPU without yielding, so other requests never wait for longer."""
+    """Asserts that no green thread uses more than most_s of CPU without yielding to other requests."""
     last_s, longest_s = time.thread_time(), 0.0
 
     def switched(*_: object) -> None:
@@ -58,7 +58,7 @@ def no_stall(most_s: float = STALL_S_MAX) -> Iterator[None]:
         now_s = time.thread_time()
         last_s, longest_s = now_s, max(longest_s, now_s - last_s)
 
-    # A full collection takes time for everything that earlier tests have left in this process.
+    # A full collection would spend time on everything that earlier tests have left in this process.
     was_collecting = gc.isenabled()
     gc.disable()
     previous = greenlet.settrace(switched)
@@ -74,7 +74,8 @@ def no_stall(most_s: float = STALL_S_MAX) -> Iterator[None]:
 
 @contextmanager
 def allocations(most_bytes: int) -> Iterator[None]:
-    """The peak of what Python allocates inside. Unlike memory(), it does not depend on earlier tests; it is slow."""
+    """Bounds the peak of Python's allocations in the block. Unlike memory(), it is slow but independent of other
+    tests."""
     tracemalloc.start()
     try:
         yield

@@ -1,4 +1,4 @@
-"""A certificate authority of the test's own, and servers that it vouches for."""
+"""A private certificate authority for tests, and server certificates that it issues."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _UNTIL = datetime.datetime(2120, 1, 1)
 
 @dataclass(frozen=True)
 class Authority:
-    """ca_file: for clients. is_minimal: see make_authority()."""
+    """A certificate authority. Clients trust its ca_file. For is_minimal, see make_authority()."""
 
     directory: Path
     key: ec.EllipticCurvePrivateKey
@@ -27,7 +27,7 @@ class Authority:
     is_minimal: bool
 
     def issue(self, *names: str, until: datetime.datetime = _UNTIL) -> str:
-        """A PEM file with a certificate for DNS names and IP addresses, and its key."""
+        """Issues a certificate for DNS names and IP addresses. Returns a PEM file with the certificate and its key."""
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _builder(names[0], self.certificate.subject, key, until).add_extension(
             x509.SubjectAlternativeName([_alternative(name) for name in names]), critical=False
@@ -41,8 +41,11 @@ class Authority:
 
 
 def make_authority(directory: Path, *, is_minimal: bool = False) -> Authority:
-    """is_minimal: with no more extensions than a few lines of openssl give to a private authority and its servers.
-    RFC 5280 wants more, and ssl.VERIFY_X509_STRICT refuses such certificates."""
+    """Creates an authority.
+
+    is_minimal: Use only the extensions that a few openssl commands give to a private authority and its servers. RFC
+    5280 requires more, and ssl.VERIFY_X509_STRICT rejects such certificates.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "the test's own authority")])
     builder = _builder("the test's own authority", name, key).add_extension(

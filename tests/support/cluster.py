@@ -1,4 +1,4 @@
-"""A whole cluster of real processes in a directory, for cluster and functional tests, clients and benchmarks.
+"""A complete cluster of real processes in a directory, for cluster, functional and client tests and for benchmarks.
 
     def test_x(tmp_path):
         with Cluster(tmp_path, policies=("gold:3", "tin:2")) as cluster:
@@ -6,8 +6,8 @@
             status, headers, body = cluster.request("PUT", "/c")
             answer = cluster.ask("GET", "/healthcheck")
 
-Everything that is set (users, settings) before start() is in force from the first request on. The cluster dies with the
-test process, however that ends.
+Users and settings that are configured before start() apply from the first request. The cluster dies with the test
+process, however that process ends.
 """
 
 from __future__ import annotations
@@ -40,18 +40,18 @@ from tests.support.ports import PortBlock
 
 T = TypeVar("T")
 PATIENCE_S = 60.0
-"""For what a machine does in a second, however busy it is."""
+"""The timeout for work that normally takes a second. It is long enough for a very busy machine."""
 _POLL_S = 0.02
 _DEFAULT = InitPlan()
 TODAY = (sys.executable, "-m", "objstore.cli.main")
 _NODES_FROM = 10
-"""The proxy's port is the first of the block, those of the nodes come from here on."""
+"""The proxy uses the first port of the block. The ports of the nodes start at this offset."""
 _ROOT = Path(__file__).parents[2]
 
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """One that runs. role: supervisor, proxy, object, …; node: "" for those of no node."""
+    """A running process. role is supervisor, proxy, object and so on. node is "" if it belongs to no node."""
 
     pid: int
     role: str
@@ -61,14 +61,14 @@ class Process:
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """token and account path (/v1/AUTH_x) of the administrator."""
+    """The administrator's token and account path (/v1/AUTH_x)."""
 
     token: str
     path: str
 
 
 def until(condition: Callable[[], T], what: str, patience_s: float = PATIENCE_S, poll_s: float = _POLL_S) -> T:
-    """Poll until condition() is true and return it; AssertionError after patience_s."""
+    """Polls until condition() is true and returns its value. Raises AssertionError after patience_s."""
     deadline = time.monotonic() + patience_s
     while True:
         found = condition()
@@ -79,7 +79,7 @@ def until(condition: Callable[[], T], what: str, patience_s: float = PATIENCE_S,
 
 
 def is_alive(pid: int) -> bool:
-    """Whether a process exists and is not just waiting to be reaped."""
+    """Returns whether a process exists and is not a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):
@@ -88,17 +88,21 @@ def is_alive(pid: int) -> bool:
 
 
 def objstore(*arguments: object, environ: Mapping[str, str] | None = None) -> tuple[int, str, str]:
-    """Run the umbrella command in this process: (exit code, standard output, standard error)."""
+    """Runs the `objstore` command in this process. Returns (exit code, standard output, standard error)."""
     stdout, stderr = io.StringIO(), io.StringIO()
     code = main([str(argument) for argument in arguments], stdout=stdout, stderr=stderr, environ=environ or {})
     return code, stdout.getvalue(), stderr.getvalue()
 
 
 class Cluster:
-    """nodes, replicas, part_power, proxy_workers, policies ("NAME[:REPLICAS]"): as for `objstore init`; options: more
-    of its flags. has_console: with the browser console. within: a command that it is run by (ip netns exec …). program:
-    the umbrella command, that of another release for instance. Starting it is the `with` statement or start(); init()
-    alone makes the directory."""
+    """A cluster in a directory. The `with` statement or start() starts it; init() only creates the directory.
+
+    nodes, replicas, part_power, proxy_workers, policies ("NAME[:REPLICAS]"): As for `objstore init`.
+    options: Additional flags for `objstore init`.
+    has_console: Whether to start the browser console.
+    within: A command prefix to run the cluster under, such as `ip netns exec …`.
+    program: The `objstore` command to run, for example that of another release.
+    """
 
     def __init__(
         self,
@@ -116,9 +120,12 @@ class Cluster:
         consistency: str = "",
         reads_drives: bool = False,
     ) -> None:
-        """consistency: "available" where more is hurt than a majority can do without; "": as new clusters are.
-        reads_drives: as new clusters do; else the proxy asks object servers for everything, as if each node were a
-        machine of its own, so that their faults show."""
+        """Stores the options.
+
+        consistency: "available" for tests that fail more replicas than a majority tolerates, or "" for the default.
+        reads_drives: Whether the proxy reads local drives directly, as in a new cluster. Otherwise it sends every read
+        to the object servers, as if each node were a separate machine, so that their faults are visible.
+        """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
         self._arguments += ["--proxy-workers", proxy_workers]
@@ -129,21 +136,21 @@ class Cluster:
         self.program = program
         self._consistency = consistency
         self._reads_drives = reads_drives
-        # An earlier release does not know the option.
+        # Earlier releases do not have this option.
         self._up = ("up",) if has_console or program != TODAY else ("up", "--no-console")
         self._ports: PortBlock | None = None
         self._process: subprocess.Popen[bytes] | warm.Command | None = None
         self._tokens: dict[str, str] = {}
 
     def objstore(self, *arguments: object) -> tuple[int, str, str]:
-        """Run a command of the cluster's own release: (exit code, standard output, standard error)."""
+        """Runs a command of the cluster's own release. Returns (exit code, standard output, standard error)."""
         if self.program == TODAY:
             return objstore(*arguments)
         words = [str(word) for word in (*self.program, *arguments)]
         done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=PATIENCE_S)
         return done.returncode, done.stdout, done.stderr
 
-    # Life
+    # Life cycle
 
     def __enter__(self) -> Cluster:
         self.start()
@@ -153,7 +160,7 @@ class Cluster:
         self.close()
 
     def init(self) -> Cluster:
-        """Make the directory, once."""
+        """Creates the directory unless it exists."""
         if not self.directory.exists:
             self._ports = PortBlock()
             ports = ["--port", self._ports.first, "--node-port", self._ports.first + _NODES_FROM]
@@ -166,21 +173,22 @@ class Cluster:
         return self
 
     def start(self, *options: str) -> Cluster:
-        """Make the directory when it is not there, start everything, and wait until it serves. options: more of up."""
+        """Creates the directory if necessary, starts the cluster and waits until it is ready. options: Flags for
+        `up`."""
         self.init()
         self.start_unready(*options)
         self.wait_ready()
         return self
 
     def start_unready(self, *options: str) -> subprocess.Popen[bytes] | warm.Command:
-        """Start the supervisor and return at once: for tests of what goes wrong."""
+        """Starts the supervisor without waiting for it, for tests of start-up failures."""
         assert self._process is None or self._process.poll() is not None, "running already"
         words = [*self._up, self.directory.root, *options]
         with open(self.output_file, "wb") as output, warnings.catch_warnings():
             if self.program == TODAY and not self.within:
                 self._process = warm.start(words, output.fileno())
                 return self._process
-            # eventlet warns at every fork of a process that has imported it, and preexec_fn means a fork.
+            # eventlet warns at every fork of a process that has imported it, and preexec_fn implies a fork.
             warnings.simplefilter("ignore", DeprecationWarning)
             self._process = subprocess.Popen(
                 [*self.within, *self.program, *words],
@@ -193,7 +201,7 @@ class Cluster:
         return self._process
 
     def wait_ready(self) -> None:
-        """Until every process that is not held down serves."""
+        """Waits until every process is ready, except those of stopped nodes."""
         assert self._process is not None
 
         def is_ready() -> bool:
@@ -205,14 +213,14 @@ class Cluster:
         until(is_ready, "the cluster is ready")
 
     def stop(self) -> int:
-        """Ask everything to stop and wait for it; returns the supervisor's exit code."""
+        """Stops the cluster gracefully and returns the supervisor's exit code."""
         assert self._process is not None
         if self._process.poll() is None:
             self._process.send_signal(signal.SIGTERM)
         return self._process.wait(PATIENCE_S)
 
     def crash(self) -> None:
-        """Everything dies by SIGKILL at once; start() brings it back."""
+        """Kills all processes at once with SIGKILL. start() restarts the cluster."""
         assert self._process is not None
         pids = self.pids()
         self._process.kill()
@@ -220,7 +228,7 @@ class Cluster:
         until(lambda: not any(map(is_alive, pids)), "every process is gone")
 
     def close(self) -> None:
-        """Whatever happened: nothing runs afterwards."""
+        """Ensures that no process of the cluster is left, whatever its state."""
         if self._process is not None:
             if self._process.poll() is None:
                 self._process.send_signal(signal.SIGTERM)
@@ -237,18 +245,18 @@ class Cluster:
         return self.directory.root / "output"
 
     def output(self) -> str:
-        """What the supervisor wrote to its terminal."""
+        """Returns the supervisor's terminal output."""
         return self.output_file.read_text()
 
     def logs(self) -> str:
-        """All log files, for messages of failed tests and for looking for secrets."""
+        """Returns the contents of all log files, for failure messages and to search for leaked secrets."""
         files = sorted(self.directory.log.glob("*")) if self.directory.log.is_dir() else []
         return "".join(f"--- {file.name}\n{file.read_text()}" for file in files)
 
     # Configuration, before start() (or followed by reload())
 
     def configure(self, section: str, key: str, value: object, *, kind: str = "proxy") -> None:
-        """Set a key in a section of the proxy's file, or of every node's: kind is proxy, object, container, account."""
+        """Sets a key in the proxy's file or in that of every node. kind is proxy, object, container or account."""
         if kind == "proxy":
             files = [self.init().directory.proxy_conf]
         else:
@@ -257,21 +265,21 @@ class Cluster:
             file.write_text(_with_setting(file.read_text(), section, key, str(value)))
 
     def setting(self, section: str, key: str) -> str:
-        """What a key of the proxy's file says."""
+        """Returns the value of a key in the proxy's file."""
         return read_ini(self.init().directory.proxy_conf).entries(section)[key].value
 
     def wait_for_slow_nodes(self) -> None:
-        """Have proxies take nobody for silent who is only slow, as on a busy machine: no other node stands in."""
+        """Raises the proxy's timeouts, so that a node that is slow on a busy machine is not replaced by another."""
         for patience in ("concurrency_timeout", "lend_timeout", "post_quorum_timeout"):
             self.configure("app:proxy-server", patience, 8)
 
     def configure_cluster(self, section: str, key: str, value: object) -> None:
-        """Set a key in swift.conf."""
+        """Sets a key in swift.conf."""
         file = self.init().directory.swift_conf
         file.write_text(_with_setting(file.read_text(), section, key, str(value)))
 
     def add_user(self, name: str, key: str, *groups: str) -> None:
-        """A user ACCOUNT:USER; groups: as given, none when there are none. In force within a second when running."""
+        """Adds the user ACCOUNT:USER with exactly these groups. A running cluster applies it within a second."""
         arguments: list[object] = ["--no-groups"]
         for group in groups:
             arguments += ["--group", group]
@@ -279,7 +287,7 @@ class Cluster:
         assert code == 0, error
 
     def reload(self) -> None:
-        """Have all processes replaced by ones with the present configuration, and wait for it."""
+        """Reloads the configuration and waits until all processes have been replaced."""
         old = set(self.pids())
         reply = control.send_command(self.directory.run, {"do": "reload"})
         assert reply["ok"], reply
@@ -288,14 +296,14 @@ class Cluster:
     # Processes
 
     def status(self) -> dict[str, Any] | None:
-        """What `objstore status --json` prints; None when nothing runs."""
+        """Returns the supervisor's status, or None if the cluster is not running."""
         try:
             return control.send_command(self.directory.run, {"do": "status"})
         except (control.NotRunning, FileNotFoundError):
             return None
 
     def pids(self, node: str | None = None, role: str | None = None) -> list[int]:
-        """Of a node ("-" is the proxy's), of a role ("object-server"), or of everything but the supervisor."""
+        """Returns the pids of a node ("-" for the proxy), of a role ("object-server"), or of all but the supervisor."""
         status = self.status()
         assert status is not None, self.output()
         return [
@@ -308,7 +316,7 @@ class Cluster:
         ]
 
     def processes(self) -> list[Process]:
-        """Everything that runs, the supervisor too."""
+        """Returns all running processes, including the supervisor."""
         status = self.status()
         assert status is not None, self.output()
         return [
@@ -336,13 +344,13 @@ class Cluster:
         return self.directory.nodes / node / device
 
     def kill_node(self, node: str) -> None:
-        """All processes of a node die by SIGKILL, its ports refuse connections, and nothing starts it again."""
+        """Kills all processes of a node with SIGKILL. Its ports refuse connections, and it is not restarted."""
         reply = control.send_command(self.directory.run, {"do": "stop-node", "node": node, "kill": True})
         assert reply["ok"], reply
         until(lambda: not any(map(is_alive, reply["pids"])), f"{node} is dead")
 
     def start_node(self, node: str) -> None:
-        """Start a node that was killed, and wait until it serves."""
+        """Starts a killed node and waits until it is ready."""
         until(
             lambda: control.send_command(self.directory.run, {"do": "start-node", "node": node})["ok"], f"{node} starts"
         )
@@ -350,7 +358,7 @@ class Cluster:
 
     @contextmanager
     def killed(self, *nodes: str) -> Iterator[None]:
-        """with cluster.killed("n1", "n2"): they are down inside the block."""
+        """Keeps these nodes down for the duration of a `with` block."""
         for node in nodes:
             self.kill_node(node)
         try:
@@ -360,8 +368,10 @@ class Cluster:
                 self.start_node(node)
 
     def freeze(self, node: str | None, role: str | None = None) -> list[int]:
-        """SIGSTOP: connections are still accepted by the kernel, nothing answers. node, role: as in pids(). Returns the
-        pids, for thaw()."""
+        """Sends SIGSTOP, so that the kernel still accepts connections but no process responds.
+
+        node and role are as in pids(). Returns the pids, for thaw().
+        """
         pids = self.pids(node, role)
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
@@ -373,7 +383,7 @@ class Cluster:
 
     @contextmanager
     def frozen(self, *nodes: str) -> Iterator[None]:
-        """with cluster.frozen("n1"): its processes stand still inside the block."""
+        """Freezes the processes of these nodes for the duration of a `with` block."""
         pids = [pid for node in nodes for pid in self.freeze(node)]
         try:
             yield
@@ -384,7 +394,7 @@ class Cluster:
 
     @property
     def address(self) -> tuple[str, int]:
-        """Of the proxy."""
+        """The proxy's address."""
         text = self.directory.proxy_conf.read_text()
         ip, port = (re.search(rf"^\s*{key}\s*=\s*(\S+)", text, re.M) for key in ("bind_ip", "bind_port"))
         assert ip and port
@@ -392,12 +402,12 @@ class Cluster:
 
     @property
     def endpoint(self) -> str:
-        """http://127.0.0.1:PORT"""
+        """The proxy's URL, as http://127.0.0.1:PORT."""
         return "http://{}:{}".format(*self.address)
 
     @property
     def console_url(self) -> str:
-        """Of the browser console, once it has been started."""
+        """The URL of the browser console, once it has been started."""
         ip, port = (read_ini(self.directory.console_conf).pairs("DEFAULT")[key] for key in ("bind_ip", "bind_port"))
         return f"http://{ip}:{port}"
 
@@ -414,7 +424,7 @@ class Cluster:
         return output.strip()
 
     def token(self, user: str = "admin:admin") -> str:
-        """A token of a user, asked for once per user and test."""
+        """Returns a token for a user. Each user logs in only once per test."""
         if user not in self._tokens:
             headers = {"X-Storage-User": user, "X-Storage-Pass": self.key(user)}
             status, found, body = self.raw_request("GET", "/auth/v1.0", headers=headers)
@@ -433,8 +443,13 @@ class Cluster:
         account: str | None = None,
         query: str = "",
     ) -> tuple[int, dict[str, str], bytes]:
-        """An authorized request below a user's own account (or `account`). path: '', '/container', '/container/object',
-        unquoted. query: '' or '?…', as it stands in the request line. Returns status, lower-case headers, body."""
+        """Sends an authorized request to the user's own account, or to `account`.
+
+        path: '', '/container' or '/container/object', not percent-encoded.
+        query: '' or '?…', as in the request line.
+
+        Returns the status, the headers with lower-case names, and the body.
+        """
         prefix = f"/v1/AUTH_{account or user.partition(':')[0]}"
         return self.raw_request(
             method, prefix + quote(path) + query, body, {"X-Auth-Token": self.token(user), **(headers or {})}
@@ -443,7 +458,7 @@ class Cluster:
     def raw_request(
         self, method: str, target: str, body: Any = None, headers: Mapping[str, str] | None = None
     ) -> tuple[int, dict[str, str], bytes]:
-        """A request with nothing added. target: as it stands in the request line. ConnectionError without an answer."""
+        """Sends a request as given, with `target` as in the request line. Raises ConnectionError without a response."""
         answer = self.ask(method, target, headers, body or b"")
         if answer.status is None or answer.is_truncated:
             raise ConnectionError(f"{method} {target}: no whole answer ({answer.problem})")
@@ -459,8 +474,10 @@ class Cluster:
         timeout_s: float = PATIENCE_S,
         address: tuple[str, int] | None = None,
     ) -> Answer:
-        """One request on a connection of its own, and whatever came back, also where that is no whole answer. address:
-        of a storage server, instead of the proxy."""
+        """Sends one request on a new connection and returns whatever arrives, even an incomplete response.
+
+        address: The address of a storage server to use instead of the proxy.
+        """
         address = address or self.address
         pairs = [(b"Host", b"%s:%d" % (address[0].encode(), address[1]))]
         pairs += [(to_bytes(name), to_bytes(value)) for name, value in (headers or {}).items()]
@@ -474,7 +491,7 @@ class Cluster:
 
 
 def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Path] = TODAY) -> Cluster:
-    """A cluster as `objstore up` makes it when nothing is said but these flags: for benchmarks and clients."""
+    """Returns a cluster with the defaults of `objstore up` plus these flags, for benchmarks and client tests."""
     return Cluster(
         directory,
         part_power=_DEFAULT.part_power,
@@ -486,7 +503,7 @@ def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Pat
 
 
 def _with_setting(text: str, section: str, key: str, value: str) -> str:
-    """An ini file's text with one key set; the section is added when it is not there."""
+    """Returns the text of an ini file with one key set. The section is added if it is missing."""
     lines = text.split("\n")
     header = f"[{section}]"
     if header not in lines:

@@ -1,4 +1,4 @@
-"""Damage to SQLite files where it is wanted: in the pages of one table or one index (sqlite.org/fileformat2.html)."""
+"""Targeted corruption of SQLite files, in the pages of one table or index (sqlite.org/fileformat2.html)."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 _CHILDREN_OF = {2: 12, 5: 12}
-"""Interior pages of indexes and tables, and how long their headers are."""
+"""The header length of the interior pages of indexes and tables, by page type."""
 _TYPE, _CELL_COUNT, _CONTENT, _LAST_CHILD = 0, slice(3, 5), slice(5, 7), slice(8, 12)
 
 
 def leaves_of(path: str, name: str) -> list[int]:
-    """Offsets of the leaf pages of a table or an index, in order."""
+    """Returns the offsets of the leaf pages of a table or an index, in order."""
     connection = sqlite3.connect(path)
     (size,) = connection.execute("PRAGMA page_size").fetchone()
     (root,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name = ?", (name,)).fetchone()
@@ -33,17 +33,17 @@ def leaves_of(path: str, name: str) -> list[int]:
 
 
 def zeroed(page: bytes) -> bytes:
-    """What a disk gives back that has lost a block."""
+    """Returns a page of zeros, as a drive does that has lost a block."""
     return bytes(len(page))
 
 
 def emptied(page: bytes) -> bytes:
-    """A sound page without a cell, as one that was written before its rows came."""
+    """Returns a valid page without cells, like one that was written before its rows were added."""
     return page[:1] + bytes(4) + len(page).to_bytes(2, "big") + bytes(len(page) - 7)
 
 
 def damage(path: str, name: str, change: Callable[[bytes], bytes], *, leaves: int | None = None) -> None:
-    """Change the first so many leaves of a table or an index, all of them by default."""
+    """Applies `change` to the first `leaves` leaf pages of a table or an index, or to all of them by default."""
     offsets = leaves_of(path, name)[:leaves]
     data = bytearray(Path(path).read_bytes())
     size = int.from_bytes(data[16:18], "big")

@@ -1,8 +1,8 @@
-"""Account and container databases on the disks of StorageNodes, and their replicators: what tests of replication need.
+"""Account and container databases on the drives of StorageNodes, and their replicators, for replication tests.
 
 replicas = Replicas(nodes, "container")
-home = replicas.make(0, "c")                 the database of AUTH_v/c on its first primary
-replicas.replicate(0)                        one pass of the replicator of that primary's node
+home = replicas.make(0, "c")                 creates the database of AUTH_v/c on its first primary
+replicas.replicate(0)                        runs one replicator pass on that primary's node
 """
 
 from __future__ import annotations
@@ -36,8 +36,11 @@ LOGGER = logging.getLogger("objstore.test")
 
 
 class Replicas:
-    """kind: account or container. Positions are those in the ring's order of a database's nodes: primaries from 0, then
-    handoffs; every node has one device."""
+    """The replicas of one kind of database, account or container.
+
+    A position is an index into the ring's order of a database's nodes: the primaries from 0, then the handoffs. Every
+    node has one drive.
+    """
 
     def __init__(self, nodes, kind, clock=None):
         self.nodes = nodes
@@ -56,7 +59,7 @@ class Replicas:
         return (ACCOUNT,) if self.kind == "account" else (ACCOUNT, name)
 
     def order(self, name="c", names=None):
-        """Nodes of a database: primaries, then handoffs."""
+        """Returns the nodes of a database, with the primaries before the handoffs, and its partition."""
         partition = self.ring.partition(self.cluster.secrets.digest(*(names or self.names(name))))
         return [*self.ring.primaries(partition), *self.ring.handoffs(partition)], partition
 
@@ -106,7 +109,7 @@ class Replicas:
         )  # fmt: skip
 
     def replicate(self, position, name="c", **options):
-        """One pass on the node of a position; the counts, added up."""
+        """Runs one pass on the node at a position and returns the summed counts."""
         replicator = self.replicator(self.order(name)[0][position].id, **options)
         counts = Counter()
         for job in replicator.jobs(EVERYTHING):

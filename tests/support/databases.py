@@ -1,4 +1,4 @@
-"""Builders for account and container databases on a temporary device."""
+"""Builders for account and container databases on a temporary drive."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def make_account(tmp_path: Path, name: str = "AUTH_v", databases: Databases | No
 
 
 def adopt_vector(tmp_path: Path, databases: Databases, hash_hex: str) -> str:
-    """Copy the reference's database of a hash to where it belongs; its directory."""
+    """Copies the database with this hash from the test vectors to its location, and returns its directory."""
     location = databases.at(device(tmp_path), "7", hash_hex).location
     Path(location.directory).mkdir(parents=True)
     for suffix in (".db", ".db.pending"):

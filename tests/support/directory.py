@@ -1,7 +1,8 @@
-"""A stand-in for an LDAP directory: binds and searches over a real socket, TLS and StartTLS included.
+"""A fake LDAP directory that serves binds and searches on a real socket, with TLS and StartTLS.
 
-Entries are {dn: {attribute: [values]}}. A search knows `(a=b)`, `(&…)` and `(|…)`, and does not tell `Bob` from `bob`,
-as directories do not. Enough for one filter's questions; tests/unit/middleware/auth/ldap/test_slapd.py asks a real one.
+Entries have the form {dn: {attribute: [values]}}. Searches support `(a=b)`, `(&…)` and `(|…)`, and ignore case as real
+directories do. That covers the queries of the ldapauth filter. tests/unit/middleware/auth/ldap/test_slapd.py uses a
+real directory.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _AND, _OR, _EQUAL = 0xA0, 0xA1, 0xA3
 START_TLS = "1.3.6.1.4.1.1466.20037"
 
 PEOPLE, GROUPS = "ou=people,dc=example", "ou=groups,dc=example"
-"""Where tests have people and groups."""
+"""The base DNs of users and groups."""
 SERVICE, SERVICE_PASSWORD = "cn=objstore,dc=example", "planted-service-password"
 OPTIONS = {
     "user_base": PEOPLE,
@@ -40,19 +41,26 @@ OPTIONS = {
     "connect_timeout": "20",
     "timeout": "20",
 }
-"""Of ldapauth, but for ldap_url."""
+"""The options of ldapauth, except ldap_url."""
 
 
 def person(name: str) -> str:
-    """The dn of a user."""
+    """Returns the DN of a user."""
     return f"uid={name},{PEOPLE}"
 
 
 @dataclass
 class FakeDirectory:
-    """passwords: by dn. asked: (what, text) of each request. result: given instead of every other. hold: waited for
-    before each answer. injects: sent in the clear behind the answer to StartTLS. entries_max: of one answer.
-    on_login: called with the dn of whoever gives the right password."""
+    """The state of the fake directory.
+
+    passwords: The passwords, by DN.
+    asked: The kind and text of each request.
+    result: A result code that overrides all others.
+    hold: Awaited before each response.
+    injects: Plaintext to send after the response to StartTLS.
+    entries_max: The maximum number of entries in a response.
+    on_login: Called with the DN after each successful bind of a user.
+    """
 
     entries: dict[str, dict[str, list[str]]] = field(default_factory=dict)
     passwords: dict[str, str] = field(default_factory=dict)
@@ -85,7 +93,8 @@ class FakeDirectory:
                         answers = self._answers(message)
                         if answers is None:
                             return
-                        # Before the answer is out: the test may clear what was asked as soon as it has it.
+                        # Evaluated before the response is sent, because the test may clear `asked` as soon as it has
+                        # the response.
                         is_secure_next = starts_tls and self.asked[-1] == ("extended", START_TLS) and not self.result
                         connection.sendall(b"".join(answers))
                         if is_secure_next:
@@ -99,7 +108,7 @@ class FakeDirectory:
         if operation == _BIND:
             dn, password = fields[1].decode(), fields[2].decode()
             self.asked.append(("bind", dn))
-            # As real ones do: a name without a password is nobody's, and welcome (RFC 4513 5.1.2).
+            # As in real directories, a name without a password is a successful anonymous bind (RFC 4513 5.1.2).
             is_right = not password or self.passwords.get(dn) == password
             if password and is_right and dn in self.entries:
                 self.on_login(dn)
@@ -129,7 +138,8 @@ class FakeDirectory:
 
 
 def _filter(kind, content):
-    """[(attribute, value)], all of which must hold; ("|", [such pairs]) where one of them must."""
+    """Returns (attribute, value) pairs that must all match. An item ("|", pairs) needs only one of its pairs to
+    match."""
     if kind == _EQUAL:
         (_, attribute), (_, value) = _parts(content)
         return [(attribute.decode(), value.decode())]
@@ -180,7 +190,7 @@ def _message(number, kind, operation):
 
 
 def _parts(data):
-    """(tag, content) of each value in BER. ldap3 has no decoder for a filter in a filter."""
+    """Yields the tag and content of each BER value. ldap3 cannot decode nested filters."""
     while data:
         size = _message_size(data)
         yield data[0], data[size - _content_size(data) : size]
@@ -188,7 +198,7 @@ def _parts(data):
 
 
 def _message_size(data):
-    """Of the first message; 0 when too little is there."""
+    """Returns the size of the first message, or 0 if it is incomplete."""
     if len(data) < 2:
         return 0
     head = 2 + (data[1] & 127 if data[1] >= 128 else 0)
@@ -200,8 +210,11 @@ def _content_size(data):
 
 
 class _ClosedWhenReset(ssl.SSLSocket):
-    """SSLContext.wrap_socket (CPython 3.11) leaves its socket open when the client has reset the connection before the
-    handshake: the recv() by which it finds out raises through."""
+    """Works around a leak in SSLContext.wrap_socket (CPython 3.11).
+
+    If the client resets the connection before the handshake, the recv() that detects this raises, and the socket is
+    left open.
+    """
 
     def recv(self, *arguments: int) -> bytes:
         try:
@@ -213,7 +226,7 @@ class _ClosedWhenReset(ssl.SSLSocket):
 
 @contextlib.contextmanager
 def running_directory(tls=None, *, starts_tls=False, **options) -> Iterator[FakeDirectory]:
-    """Served by native threads: nothing of it waits in the hub of what is tested."""
+    """Runs a directory in native threads, so that it does not depend on the hub of the code under test."""
     if tls is not None:
         tls.sslsocket_class = _ClosedWhenReset
     directory = FakeDirectory(**options)
@@ -227,7 +240,7 @@ def running_directory(tls=None, *, starts_tls=False, **options) -> Iterator[Fake
             while True:
                 connection, _ = listener.accept()
                 directory.connection_count += 1
-                # A descriptor of our own to shut it by: wrapping it in TLS makes another socket of it.
+                # Keep a duplicate descriptor for the shutdown, because wrapping the socket in TLS replaces it.
                 doors.append(os.dup(connection.fileno()))
                 threads.append(threading.Thread(target=directory.serve, args=(connection, tls, starts_tls)))
                 threads[-1].start()

@@ -1,20 +1,19 @@
-"""What a disk holds after a power cut: a Shadow of what was synced, and every legal mixture of that with what was not.
+"""Computes the contents of a drive after a power cut: the synced state, combined with any legal part of the rest.
 
     shadow = Shadow()
-    shadow.file_synced(fd)                  and directory_synced(path), from an Fs at every sync
-    shadow.power_cut(root, choices)         builds the tree at root anew, in place
+    shadow.file_synced(fd)                  called by an Fs at every sync, as is directory_synced(path)
+    shadow.power_cut(root, choices)         rebuilds the tree at root in place
 
-Files stay real files, so that SQLite, listings and whatever else goes past the Fs seam sees what it always sees. The
-shadow learns what reached the platter where the code asks for it (sync, sync_data, sync_directory) and nowhere else.
-After a power cut
+Files remain real files, so SQLite, directory listings and other code that bypasses the Fs seam work as usual. The
+Shadow records data as durable only when the code requests it with sync, sync_data or sync_directory. After a power cut:
 
-- a file holds what it held at its last sync, or what was written since, or (torn) a part of that
-- a directory has the names of its last sync; of every name that was added, removed or led elsewhere since, the old or
-  the new state. A rename happens whole or not at all
-- a SQLite database is as the process left it: its own syncs (synchronous=EXTRA) do not pass the seam, so its commits
-  and rollback journals are taken as durable. Its name, the pending file and everything around it are not
+- A file contains the data of its last sync, the data written since then, or a part of that data (a torn write).
+- A directory has the names of its last sync. Every name that was added, removed or replaced since then has either its
+  old or its new state. A rename is atomic.
+- A SQLite database is as the process left it. Its own syncs (synchronous=EXTRA) bypass the seam, so its commits and
+  rollback journals are treated as durable. Its name, the pending file and the surrounding directories are not.
 
-Choices decide: by chance (ByChance), or one after the other so that all are seen (tests/crash).
+A Choices object selects the outcome, either at random (ByChance) or by enumerating all outcomes (tests/crash).
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _SQLITE = b"SQLite format 3\0"
 
 
 class Content:
-    """Of one file: bytes, attributes and mode."""
+    """The data, attributes and mode of one file."""
 
     __slots__ = ("data", "attributes", "mode")
 
@@ -58,14 +57,14 @@ class Content:
 
 class Choices(Protocol):
     def happens(self) -> bool:
-        """Whether an effect that was not synced has reached the disk all the same."""
+        """Returns whether an unsynced effect has nevertheless reached the drive."""
 
     def torn_at(self, size: int) -> int | None:
-        """How many bytes of an unsynced file's end came through, in front of the older rest; None: none of it."""
+        """Returns how many leading bytes of an unsynced file were written over the old data, or None for none."""
 
 
 class ByChance:
-    """greed: how likely an effect has happened; per power cut it is none, some or all of them."""
+    """Random choices. The probability that an effect survives is drawn per power cut: never, sometimes or always."""
 
     def __init__(self, chance: random.Random) -> None:
         self._chance = chance
@@ -79,10 +78,11 @@ class ByChance:
 
 
 class Shadow:
-    """What is durable of every file and directory, by inode number.
+    """The durable state of every file and directory, by inode number.
 
-    holds: keep the inodes by a descriptor each, so that no number is used again for another file. A memory file system
-    never does that."""
+    holds: Keep a descriptor open for each inode, so that its number is not reused. Memory file systems never reuse
+    numbers.
+    """
 
     def __init__(self, *, holds: bool = True) -> None:
         self._holds = holds
@@ -101,7 +101,7 @@ class Shadow:
         self._hold(path, number)
         self.directories[number] = entries = _entries(path)
         for name, inode in entries.items():
-            # A directory is in one place: where it is durable now, it has left the other.
+            # A directory has only one parent, so it has left the old one once it is durable in the new one.
             before = self._parents.get(inode, number)
             self._parents[inode] = number
             if before != number and os.path.isdir(f"{path}/{name}"):
@@ -109,7 +109,7 @@ class Shadow:
                 self.directories[before] = {each: value for each, value in left.items() if value != inode}
 
     def all_synced(self, path: str) -> None:
-        """A tree as it stands is durable: as after a clean shutdown."""
+        """Marks a whole tree as durable, as after a clean shutdown."""
         self.directory_synced(path)
         for entry in os.scandir(path):
             if entry.is_dir(follow_symlinks=False):
@@ -119,11 +119,11 @@ class Shadow:
                 self.files[entry.inode()] = Content.of(entry.path)
 
     def forget(self, path: str) -> None:
-        """A disk was taken out and an empty one put in."""
+        """Records that the drive at `path` was replaced by an empty one."""
         self.directories[os.stat(path).st_ino] = {}
 
     def power_cut(self, root: str, choices: Choices) -> None:
-        """Build the tree at root anew from what is durable, and from what is not as choices say."""
+        """Rebuilds the tree at root from the durable state and from the unsynced effects that `choices` selects."""
         before = f"{root}.lost"
         os.rename(root, before)
         self.after_power_cut(before, root, choices)
@@ -131,11 +131,11 @@ class Shadow:
         self.all_synced(root)
 
     def after_power_cut(self, root: str, target: str, choices: Choices) -> None:
-        """Build at target, which is not there yet, what a power cut now would leave of the tree at root."""
+        """Creates at `target`, which must not exist, the tree that a power cut would now leave at `root`."""
         _Rebuilt(self, root, target, choices).build()
 
     def close(self) -> None:
-        """Let the inodes go."""
+        """Releases the inodes."""
         for fd in self._held.values():
             os.close(fd)
         self._held.clear()
@@ -155,7 +155,7 @@ class _Rebuilt:
         self._paths: dict[int, str] = {}
         self._made: dict[int, str] = {}
         self._together: dict[int, bool] = {}
-        """By inode: whether what was done to its names lasts. A rename happens whole or not at all."""
+        """Whether the changes to an inode's names survive. One choice per inode makes a rename atomic."""
 
     def build(self) -> None:
         self._walk(self._root)
@@ -176,14 +176,14 @@ class _Rebuilt:
         durable = self._shadow.directories.get(number, {})
         for name, inode in sorted(self._names(durable, self._now.get(number, durable)).items()):
             if inode in self._now or inode in self._shadow.directories:
-                if inode not in self._made:  # A directory that moved has one name.
+                if inode not in self._made:  # A moved directory has only one name.
                     self._made[inode] = f"{path}/{name}"
                     self._directory(inode, f"{path}/{name}")
             else:
                 self._file(inode, f"{path}/{name}")
 
     def _names(self, durable: Entries, now: Entries) -> Entries:
-        """Of every name whose file changed, the old or the new."""
+        """Selects the old or the new entry for every name that has changed."""
         together = self._together
         found = {name: inode for name, inode in durable.items() if now.get(name) == inode}
         changed = [name for name in {**durable, **now} if durable.get(name) != now.get(name)]
@@ -209,7 +209,7 @@ class _Rebuilt:
     def _content(self, number: int) -> Content | None:
         durable = self._shadow.files.get(number)
         there = self._paths.get(number)
-        if there is None:  # Its name was removed, which did not last.
+        if there is None:  # The file was unlinked, but the removal did not survive.
             return durable
         now = Content.of(there)
         if now.data.startswith(_SQLITE) or there.endswith("-journal"):
@@ -220,7 +220,7 @@ class _Rebuilt:
             return now
         before = durable or Content(b"", {}, now.mode)
         cut = self._choices.torn_at(len(now.data))
-        if cut is not None:  # Pages reach the disk in any order, attributes with any of them.
+        if cut is not None:  # Pages reach the drive in any order, and attributes with any of them.
             return Content(now.data[:cut] + before.data[cut:], before.attributes, now.mode)
         return before
 

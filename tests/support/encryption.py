@@ -1,4 +1,4 @@
-"""The encrypted objects of the recorded conversations, and an encrypting pipeline over any application."""
+"""The encrypted objects of the recorded conversations, and an encrypting pipeline around any application."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from objstore.middleware.encryption.keymaster import Keymaster
 from objstore.middleware.encryption.keyring import Keyring
 
 RECORDED_SECRET = bytes(range(32))
-"""Of the reference cluster (tests/vectors/wire/README.md)."""
+"""The root secret of the reference cluster (tests/vectors/wire/README.md)."""
 _LINES = Path(__file__).parents[1] / "vectors" / "wire" / "footers.jsonl"
 
 
 def encrypting(app, secrets=None, active_id=None, limits=None, encrypts=True):
-    """keymaster and encryption around an application."""
+    """Wraps an application in the keymaster and encryption filters."""
     keyring = Keyring(secrets or {None: RECORDED_SECRET}, active_id)
     return Keymaster(Encryption(app, limits or Limits(), encrypts=encrypts), keyring)
 
 
 def configure(cluster):
-    """Have a cluster (tests/support/cluster.py) that has not started encrypt."""
+    """Enables encryption in a cluster (tests/support/cluster.py) that has not been started."""
     pipeline = cluster.setting("pipeline:main", "pipeline").split()
     at = pipeline.index("symlink") + 1
     names = ("keymaster", "encryption")
@@ -34,7 +34,7 @@ def configure(cluster):
 
 
 def recorded():
-    """{id: line} of the operations with encryption."""
+    """Returns the recorded operations with encryption, by id."""
     lines = (json.loads(text) for text in _LINES.read_text().splitlines())
     return {line["id"]: line for line in lines if line["id"].startswith("footers.enc-")}
 
@@ -45,12 +45,12 @@ def body_of(message):
 
 
 def headers_of(message):
-    """The last value of each name."""
+    """Returns the last value of each header."""
     return dict(message["headers"])
 
 
 def footers_of(line):
-    """(object, footers) of a recorded PUT."""
+    """Returns the object and the footers of a recorded PUT."""
     documents = body_of(line["request"]).split(b"\r\n--" + boundary_of(line).encode())
     _, _, plain = documents[0].partition(b"\r\n\r\n")
     _, _, footers = documents[1].partition(b"\r\n\r\n")

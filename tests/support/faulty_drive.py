@@ -1,12 +1,13 @@
-"""A drive that hangs, is slow or fails on demand: a FUSE file system that passes its calls on to a directory.
+"""A drive that hangs, is slow or fails on demand: a FUSE file system that forwards its calls to a directory.
 
     with FaultyDrive(mount_point, backing_directory) as drive:
         drive.fail("hang", READS)
         drive.heal()
 
-It speaks the kernel's protocol (linux/fuse.h) itself, in threads of the test's process, and so needs root and /dev/fuse
-but no library. The kernel caches neither names nor attributes of it, so every system call on it arrives here, with the
-thread that made it: `main_thread_calls` shows which event loops have touched the drive.
+The module implements the kernel's protocol (linux/fuse.h) in threads of the test process, so it needs root and
+/dev/fuse but no library. The kernel caches neither its names nor its attributes. Every system call on the drive
+therefore arrives here with the id of the calling thread, and `main_thread_calls` shows which event loops have touched
+the drive.
 """
 
 from __future__ import annotations
@@ -35,12 +36,13 @@ WRITES = frozenset({"write", "fsync", "fsyncdir", "create", "mkdir", "rename", "
 SYNCS = frozenset({"fsync", "fsyncdir"})
 _SYNCHRONOUS = frozenset(OPERATIONS.values()) - {"init", "release", "releasedir"}
 EVERYTHING = _SYNCHRONOUS - {"flush"}
-"""FUSE sends a flush for each copy of a descriptor that is closed, as when a process starts rsync. A disk does not."""
+"""FUSE sends a flush whenever a duplicate descriptor is closed, as when a process starts rsync. A real drive sees
+none."""
 SLOW_S = 1.0
-"""For each call."""
+"""The delay of each slow call."""
 
 _WITHOUT_REPLY = frozenset({2, 36, 42})
-"""FORGET, INTERRUPT and BATCH_FORGET. A caller that is interrupted goes on waiting, as it does for a real disk."""
+"""FORGET, INTERRUPT and BATCH_FORGET. An interrupted caller keeps waiting, as it does for a real drive."""
 _HEADER = struct.Struct("<IIQQIIII")
 _WRITE_BYTES = 1 << 17
 _KEEP_CACHE = 2
@@ -49,7 +51,11 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class FaultyDrive:
-    """main_thread_calls: (pid, operation, path) of each call by the main thread of a process. held: calls that hang."""
+    """The mounted file system.
+
+    main_thread_calls: The pid, operation and path of each call by the main thread of a process.
+    held: The calls that are hanging.
+    """
 
     def __init__(self, point: Path, backing: Path) -> None:
         self.point = point
@@ -91,7 +97,7 @@ class FaultyDrive:
         self._fault, self._affected = fault, operations
 
     def heal(self) -> None:
-        """The calls that hang are carried out now."""
+        """Ends the fault and completes the hanging calls."""
         self._affected = ()
         self._healed.set()
 
@@ -261,7 +267,7 @@ class _Files:
         os.close(_number(body))
 
     def fsync(self, node, body):
-        """Durability is not what this file system tests."""
+        """Does nothing, because this file system does not test durability."""
 
     fsyncdir = flush = fsync
 
@@ -302,7 +308,7 @@ def _number(body: bytes) -> int:
 
 
 def _sized(body: bytes, value: bytes) -> bytes:
-    """A request for 0 bytes is one for the size."""
+    """Encodes a reply with a value. A request for 0 bytes is a request for the value's size."""
     size = struct.unpack_from("<I", body)[0]
     if not size:
         return struct.pack("<II", len(value), 0)

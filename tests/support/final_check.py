@@ -1,11 +1,12 @@
-"""Is a cluster whole? What every scenario and the soak end with; all counts zero, or the list of what is wrong.
+"""The integrity check at the end of every scenario and of the soak test. It returns a list of problems.
 
     check = FinalCheck(disks, ask_proxy, ask_place)
     assert check.problems(expected) == []
 
-Of each object: three good copies on its primaries, nothing on handoffs; what is there is allowed by what clients were
-told, read through the proxy with the right bytes, and listed by every replica of its container. Of databases: on their
-primaries and only there, counts equal to rows, account totals equal to sums. No row waits any more.
+Each object must have three intact replicas on its primaries and none on handoffs. Its state must be consistent with the
+responses that clients received. It must read correctly through the proxy, and every replica of its container must list
+it. Databases must be on their primaries and nowhere else, their counts must equal their rows, and account totals must
+equal the sums. No container update may be pending.
 """
 
 from __future__ import annotations
@@ -21,17 +22,17 @@ from objstore.ring.model import Ring
 from tests.support.lying_there import Body, Copies, Disks, Place
 
 ABSENT = ""
-"""In place of an ETag: no object."""
+"""Used in place of an ETag when the object does not exist."""
 Names = Mapping[str, frozenset[str]]
 Expected = Mapping[str, Names]
-"""container → object → ETags of the contents it may have now, ABSENT among them when it may be gone. All that there may
-be: what is found besides came back from somewhere."""
+"""container → object → the ETags that it may have now, including ABSENT if it may be deleted. The mapping is complete,
+so any other object that is found has been resurrected."""
 
 Answer = tuple[int, Mapping[str, str], bytes]
 AskProxy = Callable[[str, str], Answer]
 """(method, percent-encoded path below the account, with query) → status, lower-case headers, body."""
 AskPlace = Callable[[Place, str, str], Answer]
-"""(place, method, path with query) → what the server there says."""
+"""(place, method, path with query) → the response of that place's server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +48,8 @@ class Problem:
 
 @dataclass(slots=True)
 class _Found:
-    """What lies in the account: container → object → good copy; policy of each container."""
+    """The stored contents of the account: an intact replica of each object by container, and each container's
+    policy."""
 
     objects: dict[str, dict[str, tuple[int, Body]]] = field(default_factory=lambda: defaultdict(dict))
     containers: dict[str, int] = field(default_factory=dict)
@@ -55,8 +57,11 @@ class _Found:
 
 @dataclass(frozen=True, slots=True)
 class FinalCheck:
-    """account: the one whose contents are expected; of others only the placement is checked. joined: ETag that clients
-    are told of a large object → MD5 of what it reads as."""
+    """The check of one cluster.
+
+    account: The account whose contents are compared. For other accounts only the placement is checked.
+    joined: Maps the ETag that clients see for a large object to the MD5 of its content.
+    """
 
     disks: Disks
     ask_proxy: AskProxy
@@ -93,7 +98,7 @@ class FinalCheck:
             if account == self.account:
                 found.objects[container][name] = copies.policy_index, body
 
-    # Databases, by the word of every replica
+    # Databases, as each replica reports them
 
     def _container(self, container: str, found: _Found) -> Iterator[Problem]:
         replies = self._replies(self.disks.rings["container"], self.account, container)
@@ -152,7 +157,7 @@ class FinalCheck:
             for place in self.disks.homes(ring, partition)
         }
 
-    # What clients see
+    # The clients' view
 
     def _reads(self, expected: Expected, found: _Found) -> Iterator[Problem]:
         for container, names in expected.items():
@@ -178,7 +183,7 @@ class FinalCheck:
 
 
 def counted(problems: Iterable[Problem]) -> dict[str, int]:
-    """How many of each kind."""
+    """Returns the number of problems of each kind."""
     return dict(Counter(problem.kind for problem in problems))
 
 
@@ -193,7 +198,7 @@ def _of_copies(copies: Copies) -> Iterator[Problem]:
 
 
 def _unlike(expected: Expected, found: _Found) -> Iterator[Problem]:
-    """What lies there against what clients were told."""
+    """Compares the stored state with the responses that clients received."""
     for container in found.containers.keys() - expected.keys():
         yield Problem("unexpected", f"container {container}")
     for container in expected.keys() - found.containers.keys():

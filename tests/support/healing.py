@@ -1,9 +1,9 @@
-"""A cluster that a scenario hurts and that heals by rounds of passes: what was acknowledged, and the way to the end.
+"""A cluster that a scenario damages and that rounds of daemon passes repair, with a record of acknowledged writes.
 
-with started(directory) as scene:                   a cluster of its own, without daemons
+with started(directory) as scene:                   a new cluster without daemons
     scene.ledger.put("c", "o", b"x")
-    ...                                             a disk emptied, a node away
-    scene.heal()                                    rounds of passes, then the final check: all counts zero
+    ...                                             empty a drive or stop a node
+    scene.heal()                                    run passes until the final check finds no problem
 """
 
 from __future__ import annotations
@@ -23,49 +23,50 @@ from tests.support.lying_there import Copies, Disks, Place
 from tests.support.rounds import Part, Reports, Rounds
 
 ROUNDS_MAX = 12
-"""One is enough for most harm; whatever is not mended after so many is not going to be."""
+"""One round repairs most damage. Damage that remains after this many rounds is permanent."""
 HEAL_S = 90.0
-"""Rounds go on for so long at least: an account is told of a container again after twice the time since its last change
-(container/passes/update/daemon.py), and a fast machine is through with twelve rounds before that."""
+"""The minimum time before heal() gives up. A container is reported to its account again after twice the time since its
+last change (container/passes/update/daemon.py), and a fast machine finishes twelve rounds before that."""
 
 SETTINGS = (
     ("proxy", "app:proxy-server", "error_suppression_interval", 1),
-    # What a server does not take at once waits for the updater: no need to be patient with one that stands still.
+    # An update that is not accepted quickly is left to the updater, so there is no need to wait for a frozen server.
     ("object", "app:object-server", "container_update_timeout", 0.5),
     ("object", "object-auditor", "files_per_second", 0),
-    # A peer that stands still costs a pass no more than this.
+    # A frozen peer delays a pass by at most this time.
     ("object", "object-replicator", "http_timeout", 5),
     ("container", "container-replicator", "node_timeout", 5),
     ("account", "account-replicator", "node_timeout", 5),
-    # Counts that lost a race are told again in the next rounds.
+    # Counts that lost a race are reported again in the next rounds.
     ("container", "container-updater", "tell_again_after", 1),
 )
 
 
 class Site(Protocol):
-    """What a Scene needs of a cluster, whatever it runs in."""
+    """The interface that a Scene needs from a cluster, wherever that runs."""
 
     def request(
         self, method: str, path: str, body: Any = None, headers: Any = None, *, query: str = ""
     ) -> tuple[int, dict[str, str], bytes]:
-        """Authorized, below the administrator's account; path unquoted, query as it is sent."""
+        """Sends an authorized request to the administrator's account. The path is unquoted; the query is sent as it
+        is."""
 
     def ask_proxy(self, method: str, target: str) -> Answer:
-        """Authorized; target: percent-encoded, below the account, with query."""
+        """Sends an authorized request. `target` is percent-encoded, relative to the account, and includes the query."""
 
     def ask_place(self, place: Place, method: str, path: str) -> Answer: ...
 
     def disks(self) -> Disks:
-        """As the rings are now."""
+        """Returns the drives according to the current rings."""
 
     def rounds(self, nodes: Iterable[str] = ()) -> Rounds:
-        """The daemons of these nodes, or of all."""
+        """Returns the daemons of these nodes, or of all nodes."""
 
     def logs(self) -> str: ...
 
 
 class OneDirectory:
-    """A Cluster, whose nodes share a directory and loopback."""
+    """The Site of a Cluster, whose nodes share a directory and the loopback interface."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -90,7 +91,7 @@ class OneDirectory:
 
 
 def prepared(directory: Path, **options: Any) -> Cluster:
-    """A Cluster that is laid out and not yet started, with the patience of tests. options: as Cluster's."""
+    """Returns an initialized Cluster with the timeouts of SETTINGS, without starting it. options: As for Cluster."""
     made = Cluster(directory, part_power=4, **{"consistency": "available", **options}).init()
     for kind, section, key, value in SETTINGS:
         made.configure(section, key, value, kind=kind)
@@ -99,7 +100,7 @@ def prepared(directory: Path, **options: Any) -> Cluster:
 
 @contextmanager
 def started(directory: Path, *settings: tuple[str, str, str, object], **options: Any) -> Iterator[Scene]:
-    """A Scene on a cluster of its own, without daemons. settings: as SETTINGS, beside those; options: as Cluster's."""
+    """Runs a Scene on a new cluster without daemons. settings: Additions to SETTINGS. options: As for Cluster."""
     cluster = prepared(directory, **options)
     for kind, section, key, value in settings:
         cluster.configure(section, key, value, kind=kind)
@@ -111,7 +112,7 @@ def started(directory: Path, *settings: tuple[str, str, str, object], **options:
 
 
 def asked(address: tuple[str, int], method: str, path: str) -> Answer:
-    """One request to a storage server, which trusts whoever reaches it."""
+    """Sends one request to a storage server, which needs no authentication."""
     connection = http.client.HTTPConnection(*address, timeout=PATIENCE_S)
     try:
         connection.request(method, path)
@@ -122,14 +123,14 @@ def asked(address: tuple[str, int], method: str, path: str) -> Answer:
 
 
 class Scene:
-    """One cluster through one or several scenarios, each in containers of its own."""
+    """One cluster that is shared by one or more scenarios, each with its own containers."""
 
     def __init__(self, site: Site) -> None:
         self.site = site
         self.ledger = Ledger(site.request)
 
     def round(self, nodes: Iterable[str] = (), daemons: Iterable[str] = ()) -> Reports:
-        """One pass of each daemon, all nodes at once; nodes that are away must be left out by naming the others."""
+        """Runs one pass of each daemon, on all nodes concurrently. If some nodes are down, name the others."""
         with self.site.rounds(nodes) as rounds:
             return rounds.run(tuple(daemons))
 
@@ -139,7 +140,7 @@ class Scene:
         return check.problems(ledger.expected)
 
     def heal(self, rounds: int = ROUNDS_MAX) -> int:
-        """Rounds until the final check finds nothing; how many it took."""
+        """Runs rounds until the final check finds no problem, and returns their number."""
         give_up_s = time.monotonic() + HEAL_S
         number = 0
         with self.site.rounds() as running:
@@ -153,7 +154,7 @@ class Scene:
         raise AssertionError(f"not whole after {number} rounds:\n{text}\n{reports}\n{self.site.logs()[-6000:]}")
 
     def copies(self, container: str, name: str) -> Copies:
-        """Where an object lies."""
+        """Returns the replicas of an object."""
         disks = self.site.disks()
         digest = disks.cluster.secrets.digest("AUTH_admin", container, name).hex()
         found = [copies for copies in disks.objects(reads_bodies=False) if copies.hash == digest]
@@ -161,7 +162,7 @@ class Scene:
         return found[0]
 
     def homes(self, container: str, name: str = "") -> list[str]:
-        """The names of the nodes that are primaries of an object, or of a container's database."""
+        """Returns the names of the primary nodes of an object, or of a container's database."""
         disks = self.site.disks()
         names = ("AUTH_admin", container, name) if name else ("AUTH_admin", container)
         ring = disks.object_rings[0] if name else disks.rings["container"]

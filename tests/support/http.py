@@ -1,4 +1,4 @@
-"""A real server on loopback in this process' hub, and a raw socket to speak to it byte by byte."""
+"""A real HTTP server on loopback in this process's hub, and a raw socket client with byte-level control."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from objstore.runtime import green
 from objstore.runtime.net.resolver import SocketAddress
 
 PATIENCE_S = 20.0
-"""How long anything is waited for: a bound on a busy machine, not a measurement."""
+"""The timeout of every wait. It is a bound for busy machines, not an expected duration."""
 
 
 class LogLines(logging.Handler):
-    """What was logged, as text."""
+    """A log handler that collects messages as text."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -31,7 +31,7 @@ class LogLines(logging.Handler):
 
 
 class RunningServer:
-    """server, its (host, port) and the lines it logged."""
+    """A running server with its host, port and log lines."""
 
     def __init__(self, server: Server, listener: socket.socket, log: LogLines) -> None:
         self.server = server
@@ -42,7 +42,7 @@ class RunningServer:
         return RawClient(self.host, self.port)
 
     def exchange(self, data: bytes, timeout_s: float = PATIENCE_S) -> bytes:
-        """Send bytes as they stand and return everything until the server closes (the client closes its side)."""
+        """Sends the bytes, closes the sending side, and returns everything received until the server closes."""
         with self.connect() as client:
             client.send(data)
             client.finish()
@@ -50,7 +50,7 @@ class RunningServer:
 
 
 class RawClient:
-    """A green socket that sends exactly what it is told."""
+    """A green socket that sends exactly the given bytes."""
 
     def __init__(self, host: str, port: int) -> None:
         self.socket = socket.socket()
@@ -77,7 +77,7 @@ class RawClient:
             self.socket.shutdown(socket.SHUT_WR)
 
     def read(self, timeout_s: float = PATIENCE_S) -> bytes:
-        """What comes next; b"" when the server has closed, reset included."""
+        """Returns the next bytes, or b"" if the server has closed or reset the connection."""
         while True:
             try:
                 return self.socket.recv(65536)
@@ -117,7 +117,7 @@ def running_server(app: WSGIApp, limits: ServerLimits | None = None, **kwargs: o
 
 @contextlib.contextmanager
 def unanswering_address() -> Iterator[tuple[str, int]]:
-    """An address that takes no connection and refuses none, as a machine that is off: its queue is full."""
+    """Yields an address that neither accepts nor refuses connections, like a host that is down. Its backlog is full."""
     listener = socket.create_server(("127.0.0.1", 0), backlog=0)
     fillers = [socket.socket() for _ in range(4)]
     try:
@@ -131,13 +131,13 @@ def unanswering_address() -> Iterator[tuple[str, int]]:
 
 
 def stand_for(monkeypatch: pytest.MonkeyPatch, module: ModuleType, *addresses: tuple[str, int]) -> None:
-    """Have every name that a module looks up stand for these addresses."""
+    """Makes every name that a module looks up resolve to these addresses."""
     found = [SocketAddress(socket.AF_INET, address) for address in addresses]
     monkeypatch.setattr(module, "addresses_of", lambda host, port, timeout_s: found)
 
 
 def wait_until(condition, timeout_s: float = PATIENCE_S) -> None:
-    """Let the hub run until a condition holds."""
+    """Runs the hub until a condition holds."""
     end = green.monotonic() + timeout_s
     while not condition():
         assert green.monotonic() < end, "the condition did not come true in time"

@@ -1,4 +1,4 @@
-"""A scripted HTTP peer: a listening socket whose every connection is played by a function on a RawPeer."""
+"""A scripted HTTP peer: a listening socket whose connections are each handled by a function that drives a RawPeer."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.support.http import RawClient
 
 
 class RawPeer(RawClient):
-    """The accepted side."""
+    """The server side of a connection."""
 
     def __init__(self, accepted: socket.socket) -> None:
         self.socket = accepted
@@ -22,7 +22,7 @@ class RawPeer(RawClient):
 
 
 class ScriptedServer:
-    """host, port; connection_count: how many were accepted so far."""
+    """The host and port of the server, and the number of connections accepted so far."""
 
     def __init__(self, listener: socket.socket) -> None:
         self.host, self.port = listener.getsockname()[:2]
@@ -31,7 +31,7 @@ class ScriptedServer:
 
 @contextlib.contextmanager
 def scripted_server(play: Callable[[RawPeer, int], None]) -> Iterator[ScriptedServer]:
-    """play(peer, index) answers the index-th connection; the connection closes when it returns."""
+    """Runs a server. play(peer, index) handles connection number `index`, which closes when play returns."""
     listener = socket.create_server(("127.0.0.1", 0))
     listener.setblocking(False)
     server = ScriptedServer(listener)

@@ -1,4 +1,4 @@
-"""An InfoService of fixed answers, for filters that ask what an account or container is like."""
+"""An InfoService with fixed results, for filters that look up account or container info."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 
 
 class FixedInfos:
-    """Containers by (account, container), objects by (account, container, object); whatever is not named is missing."""
+    """Containers are keyed by (account, container) and objects by (account, container, object). Others do not exist."""
 
     def __init__(self, accounts=None, containers=None, objects=None):
         self.accounts: dict[str, AccountInfo] = accounts or {}

@@ -1,4 +1,4 @@
-"""A stand-in for Keystone: its v3 token API over real HTTP or HTTPS, with users and tokens as a test makes them.
+"""A fake Keystone that serves the v3 token API over real HTTP or HTTPS, with users and tokens that the test creates.
 
 Source: docs.openstack.org/api-ref/identity/v3 "Authentication and token management".
 """
@@ -32,9 +32,15 @@ class Token:
 
 @dataclass
 class FakeKeystone:
-    """users: people who log in themselves, {name: (password, roles)}; object_store: the endpoint that they are told.
-    url: of the API without /v3. asked: (method, X-Subject-Token or '') of each request. answer: given instead of
-    everything else, as (status, headers, body). hold: called before each answer."""
+    """The state of the fake server.
+
+    users: The users who log in with a password, as {name: (password, roles)}.
+    object_store: The endpoint in their catalog.
+    url: The URL of the API, without /v3.
+    asked: The method and the X-Subject-Token (or '') of each request.
+    answer: A response (status, headers, body) that overrides all others.
+    hold: Called before each response.
+    """
 
     url: str = ""
     now: Any = time.time
@@ -61,7 +67,7 @@ class FakeKeystone:
         life_s=None,
         **more,
     ) -> str:
-        """A new token. project None: for no project. Ids are the names with -id unless given."""
+        """Issues a token, which is unscoped if project is None. Ids default to the names followed by -id."""
         expires = self.now() + (self.life_s if life_s is None else life_s)
         description: dict[str, Any] = {
             "methods": ["password"],
@@ -175,8 +181,11 @@ def running_keystone(tls=None, **options) -> Iterator[FakeKeystone]:
 
 @contextmanager
 def keystone_process(object_store: str = "", **users: str) -> Iterator[str]:
-    """A stand-in in a process of its own, for tests that wait without a hub; its address. object_store: the endpoint
-    that people are told. users: name to password; each is admin of the project asked for."""
+    """Runs a fake Keystone in a separate process, for tests that block without a hub, and yields its URL.
+
+    object_store: The endpoint in the catalog.
+    users: Passwords by user name. Each user is an admin of the requested project.
+    """
     with subprocess.Popen(
         [sys.executable, "-m", "tests.support.keystone", json.dumps(users), object_store],
         stdin=subprocess.PIPE,
@@ -194,7 +203,7 @@ def _main() -> None:
     users = {name: (password, ("admin",)) for name, password in json.loads(sys.argv[1]).items()}
     with running_keystone(users=users, object_store=sys.argv[2]) as keystone:
         print(keystone.url, flush=True)
-        # Until whoever started it closes the pipe, or is gone.
+        # Serve until the parent closes the pipe or exits.
         green.wait_readable(sys.stdin.fileno())
 
 

@@ -1,7 +1,7 @@
-"""A stand-in for a KMIP key manager: TLS with client certificates, and Get of symmetric keys; nothing of ours inside.
+"""A fake KMIP key manager with TLS client certificates and Get of symmetric keys. It uses no objstore code.
 
-Source: OASIS KMIP 1.4. It answers in a native thread, one connection after another, by the C class of sockets: the
-standard library's may have been made green by an earlier test, which is no good in a native thread.
+Source: OASIS KMIP 1.4. It serves one connection at a time in a native thread. It uses the C socket class, because an
+earlier test may have made the standard library's class green, and green sockets do not work in native threads.
 """
 
 from __future__ import annotations
@@ -18,7 +18,13 @@ from functools import partial
 
 @dataclass
 class FakeKmip:
-    """keys: by id. refuse: said instead of a key. answer: bytes instead of everything. asked: ids, with the user."""
+    """The state of the fake server.
+
+    keys: The keys, by id.
+    refuse: A failure to return instead of a key.
+    answer: Raw bytes that override every response.
+    asked: The id and the user of each request.
+    """
 
     keys: dict[str, bytes] = field(default_factory=dict)
     port: int = 0
@@ -43,7 +49,7 @@ class FakeKmip:
                 body = connection.receive(length)
                 connection.send(self.answer if self.answer is not None else self._reply(head + body))
             except OSError:
-                continue  # A client that does not trust us, or that we do not trust.
+                continue  # One side has rejected the other's certificate.
             finally:
                 plain.close()
 
@@ -67,7 +73,7 @@ class FakeKmip:
 
 
 class _Tls:
-    """The server's side of a session, by memory BIOs."""
+    """The server side of a TLS session, using memory BIOs."""
 
     def __init__(self, plain: _socket.socket, context: ssl.SSLContext) -> None:
         self._plain = plain
@@ -100,7 +106,7 @@ class _Tls:
                 self._received.write(came)
                 continue
             except ssl.SSLError:
-                self._flush()  # The alert that says why.
+                self._flush()  # Send the alert that gives the reason.
                 raise
             self._flush()
             return result
@@ -140,7 +146,7 @@ def _leaves(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 @contextmanager
 def running_kmip(certificate: str, ca_file: str, **options) -> Iterator[FakeKmip]:
-    """certificate: its own and its key, PEM; ca_file: of clients."""
+    """certificate: A PEM file with the server's certificate and key. ca_file: The CA of client certificates."""
     server = FakeKmip(**options)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)

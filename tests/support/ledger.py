@@ -1,11 +1,12 @@
-"""What a client of a scenario was told, written down as the final check wants it.
+"""A record of the responses that a scenario's client received, in the form that the final check expects.
 
     ledger = Ledger(cluster.request)
     ledger.container("c")
     ledger.put("c", "o", b"body")
     ledger.delete("c", "o")
 
-Every method demands success; may_put() and its like take any answer, and note that both may be true afterwards.
+These methods require success. may_put() and similar methods accept any response, and record both the old and the new
+state as possible.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from typing import Any
 from tests.support.final_check import ABSENT
 
 Request = Callable[..., tuple[int, dict[str, str], bytes]]
-"""As Cluster.request."""
+"""The signature of Cluster.request."""
 
 
 class Ledger:
-    """expected, joined: what FinalCheck is given."""
+    """Sends requests and records their effects in `expected` and `joined`, which are the inputs of FinalCheck."""
 
     def __init__(self, request: Request) -> None:
         self._request = request
@@ -38,7 +39,7 @@ class Ledger:
         self.expected[container][name] = frozenset({_etag(body)})
 
     def large(self, container: str, name: str, bodies: Sequence[bytes]) -> None:
-        """A large object, of segments beside it: name.0, name.1, …"""
+        """Uploads a large object whose segments are name.0, name.1 and so on, in the same container."""
         manifest = []
         for number, body in enumerate(bodies):
             self.put(container, f"{name}.{number}", body)
@@ -58,19 +59,19 @@ class Ledger:
         self.expected[container][name] = frozenset({ABSENT})
 
     def may_put(self, container: str, name: str, body: bytes) -> int:
-        """The status. 201 is an answer like any other; else it may have happened, now or later."""
+        """Returns the status of a PUT. After any status but 201, the write may still take effect, now or later."""
         status, _, _ = self._request("PUT", f"/{container}/{name}", body)
         before = self.expected[container].get(name, frozenset({ABSENT}))
         self.expected[container][name] = frozenset({_etag(body)}) | (frozenset() if status == 201 else before)
         return status
 
     def may_post(self, container: str, name: str, headers: Mapping[str, str]) -> int:
-        """The status. What metadata may be there is for the scenario to know."""
+        """Returns the status of a POST. The scenario itself tracks which metadata is possible."""
         status, _, _ = self._request("POST", f"/{container}/{name}", None, headers)
         return status
 
     def is_gone(self, container: str, name: str) -> None:
-        """It went by itself: expired, or with its account."""
+        """Records that an object disappeared without a DELETE, because it expired or its account was deleted."""
         self.expected[container][name] = frozenset({ABSENT})
 
     def _must(self, allowed: tuple[int, ...], *request: Any, query: str = "") -> None:

@@ -1,9 +1,9 @@
-"""A server that says what no honest one would, in a node's place, to whoever asks whatever.
+r"""A misbehaving server that takes a node's place and sends scripted responses to every request.
 
 with Liar([port, …], lambda method: b"HTTP/1.1 200 OK\r\n…"):
 
-It lies in native threads, by the C class of sockets: the standard library's may have been made green by an earlier test
-of the same process, and a green socket in a native thread waits for ever or fails.
+It runs in native threads and uses the C socket class. An earlier test in the same process may have made the standard
+library's class green, and a green socket hangs or fails in a native thread.
 """
 
 from __future__ import annotations
@@ -19,11 +19,15 @@ _PATIENCE_S = 10.0
 
 
 class Liar:
-    """answer: the request's method → all bytes of the answer; b"" closes without one. asked: methods, in order."""
+    """A server on several ports.
+
+    answer: Returns the raw response for a request's method. b"" closes the connection without a response.
+    asked: The methods received, in order.
+    """
 
     def __init__(self, ports: Sequence[int], answer: Callable[[str], bytes]) -> None:
         self._answer = answer
-        # Connections of who was there before may linger, and hold the port for a moment.
+        # Connections of the previous server may linger and hold the port for a moment.
         self._listeners = [until(lambda: _listening(port), f"port {port} is free") for port in ports]  # noqa: B023
         self._threads: list[threading.Thread] = []
         self.asked: list[str] = []
@@ -35,7 +39,7 @@ class Liar:
 
     def __exit__(self, *_: object) -> None:
         for listener in self._listeners:
-            # Wakes up who waits in accept().
+            # Wake the thread that is blocked in accept().
             with suppress(OSError):
                 listener.shutdown(_socket.SHUT_RDWR)
             listener.close()

@@ -1,4 +1,4 @@
-"""Error limiters whose silent nodes answer when a test says so, without servers."""
+"""Error limiters without servers. The test controls when an unresponsive node responds again."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from objstore.runtime.clock import SystemClock
 
 
 def limiter(limit=10, interval_s=60.0, clock=None, answers=lambda _: True):
-    """answers: what a silent node's address gives when it is asked how it is; at once, unless it waits."""
+    """answers: Returns the result of probing an unresponsive node's address. It may block."""
     return ErrorLimiter(limit, interval_s, clock or SystemClock(), UnresponsiveServers(answers))
 
 
 class Frozen:
-    """Nobody answers until thaw(). asked: the addresses that were asked, in order."""
+    """A probe that blocks until thaw(). asked: The addresses that were probed, in order."""
 
     def __init__(self):
         self.asked = []
@@ -30,6 +30,6 @@ class Frozen:
 
 
 def settle():
-    """Let every green thread that can go on do so."""
+    """Lets every runnable green thread run."""
     for _ in range(3):
         green.sleep(0)

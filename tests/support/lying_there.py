@@ -1,6 +1,6 @@
-"""What lies on the disks of a whole cluster: every object, database and waiting row, and whether it is at home.
+"""An inventory of a cluster's drives: every object, database and pending update, and whether it is on its primaries.
 
-The disks are read, nobody is asked, and nothing is changed. A Place is a device of one server as the rings name it.
+The module only reads the drives and sends no requests. A Place is one drive of one server, as the rings name it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _BLOCK = 1 << 20
 
 @dataclass(frozen=True, slots=True, order=True)
 class Place:
-    """A device: its node's name, its server's address, and where it is mounted."""
+    """A drive, with its node's name, its server's address and its mount point."""
 
     node: str
     device: str
@@ -44,8 +44,12 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class Body:
-    """A copy of an object. problem: why it is not what was written; "" for a good one. shown_etag: what clients are
-    told, of a manifest that of its segments; listed: size and ETag in a listing."""
+    """One replica of an object.
+
+    problem: How the replica is corrupt, or "" if it is intact.
+    shown_etag: The ETag that clients see. For a manifest it is derived from the segments.
+    listed: The size and ETag in a listing.
+    """
 
     name: str
     etag: str
@@ -58,7 +62,7 @@ class Body:
 
 @dataclass(slots=True)
 class Copies:
-    """An object in all places. names: the files in effect, where there are any; homes: its primaries."""
+    """All replicas of an object. names: The live files in each place that has any. homes: The primaries."""
 
     policy_index: int
     partition: int
@@ -69,12 +73,12 @@ class Copies:
 
     @property
     def is_at_home(self) -> bool:
-        """On all primaries the same, and nowhere else."""
+        """Whether the object is identical on all primaries and exists nowhere else."""
         return set(self.names) == set(self.homes) and len(set(self.names.values())) == 1
 
     @property
     def body(self) -> Body | None:
-        """A copy of what all the names together say is there, a good one if there is any; None for a deleted object."""
+        """A replica of the newest version across all places, intact if possible, or None for a deleted object."""
         data = resolve({name for names in self.names.values() for name in names}).data
         if data is None:
             return None
@@ -89,7 +93,7 @@ class Copies:
 
 @dataclass(slots=True)
 class Database:
-    """An account's or container's database in all places. names: (account,) or (account, container)."""
+    """All replicas of an account or container database. names is (account,) or (account, container)."""
 
     kind: str
     partition: int
@@ -103,7 +107,7 @@ class Database:
 
 
 class Disks:
-    """swift_dir: its rings say where everything belongs. servers: of all nodes."""
+    """The drives of a cluster. swift_dir: The directory of its rings. servers: The server files of all nodes."""
 
     def __init__(self, swift_dir: Path, servers: Sequence[ServerFile]) -> None:
         self.cluster: Cluster = load_cluster(swift_dir)
@@ -124,7 +128,7 @@ class Disks:
         return tuple(self.place(node.device) for node in ring.primaries(partition))
 
     def objects(self, *, reads_bodies: bool = True) -> list[Copies]:
-        """Every object and tombstone of all policies. reads_bodies: judge each copy by its bytes."""
+        """Returns every object and tombstone of all policies. reads_bodies: Also verify the body of each replica."""
         return [
             copies for index, ring in self.object_rings.items() for copies in self._objects(index, ring, reads_bodies)
         ]
@@ -163,7 +167,7 @@ class Disks:
         return list(found.values())
 
     def pending(self) -> list[str]:
-        """Rows that wait to be sent."""
+        """Returns the pending container updates."""
         return [
             f"{place}: {path.name}"
             for index, ring in self.object_rings.items()
@@ -179,7 +183,7 @@ class Disks:
 
 
 def _hash_directories(top: str) -> Iterator[tuple[str, str, str]]:
-    """(partition, hash, directory): what is there while others write and remove."""
+    """Yields (partition, hash, directory), tolerating concurrent writes and removals."""
     for partition in _listed(top):
         if partition.isdigit():
             for suffix in _listed(f"{top}/{partition}"):
@@ -196,7 +200,8 @@ def _listed(directory: str) -> list[str]:
 
 
 def _in_effect(directory: str) -> tuple[str, ...]:
-    """Names that count. A POST without its data serves nobody: a copy may keep one beside a tombstone."""
+    """Returns the live file names. A .meta file without data is ignored, since a replica may keep one with a
+    tombstone."""
     live = resolve(_listed(directory))
     files = (live.data, live.meta, live.content_type_meta) if live.data else (live.tombstone,)
     return tuple(sorted(file.name for file in files if file is not None))
@@ -225,7 +230,7 @@ def _judged(cluster: Cluster, directory: str, address: ObjectAddress) -> Body:
 
 
 def _names_in(path: str, kind: str) -> tuple[str, ...]:
-    """Names a database says it is of; none when it cannot be read."""
+    """Returns the names that are stored in a database, or none if it cannot be read."""
     columns = "account" if kind == "account" else "account, container"
     try:
         connection = sqlite3.connect(f"file:{path}?mode=ro", uri=True, timeout=10)

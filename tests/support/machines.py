@@ -1,11 +1,12 @@
-"""Clusters of several machines, each on a loopback address of its own: what `objstore init --zone` and `join` make.
+"""Multi-machine clusters as `objstore init --zone` and `join` create them, with one loopback address per machine.
 
     with Machines(tmp_path) as machines:
-        first = machines.add()                  made and started
+        first = machines.add()                  created and started
         second = machines.add(zone="z2")
         second.request("PUT", "/c")
 
-A Machine is a Cluster of one node (tests/support/cluster.py): status, processes, requests and configuration are its.
+A Machine is a Cluster (tests/support/cluster.py) of one node, with its own status, processes, requests and
+configuration.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _PROXY, _AGENT, _NODE = 0, 1, 10
 
 
 class Machine(Cluster):
-    """via: a machine that is in the cluster already; None: the first. token: to join with; "": via makes one."""
+    """One node. via: A member to join through, or None for the first node. token: The join token; "" requests one."""
 
     def __init__(
         self, directory: Path, number: int, ports: PortBlock, via: Machine | None, token: str = "", **options: Any
@@ -38,7 +39,7 @@ class Machine(Cluster):
         self._token = token
 
     def init(self) -> Machine:
-        """init or join, without starting it; once."""
+        """Runs init or join unless the directory exists. Does not start the node."""
         if self.directory.exists:
             return self
         first = self._block.first
@@ -101,7 +102,7 @@ class Machines:
         self._ports.release()
 
     def add(self, via: Machine | None = None, *, is_started: bool = True, **options: Any) -> Machine:
-        """One more, by the first or `via`. options: of a Machine or Cluster."""
+        """Adds a machine that joins through `via`, by default the first. options: As for Machine or Cluster."""
         number = len(self.all) + 1
         via = via or (self.all[0] if self.all else None)
         machine = Machine(self._root / f"m{number}", number, self._ports, via, **options)
@@ -109,7 +110,7 @@ class Machines:
         return machine.start() if is_started else machine.init()
 
     def wait_for_rings(self) -> None:
-        """Until every machine that runs has the holder's rings and members, by the holder's own account."""
+        """Waits until the ring coordinator reports that every running machine has its rings and members."""
         running = [machine for machine in self.all if machine.status() is not None]
 
         def is_even() -> bool:

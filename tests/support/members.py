@@ -1,4 +1,4 @@
-"""Members of a cluster with defaults, for tests that need some."""
+"""Cluster members with default values."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ PORTS = {"object": 6200, "container": 6201, "account": 6202}
 
 
 def make_member(number: int = 1, **fields) -> ClusterMember:
-    """Node n<number> at 10.0.0.<number> in zone z<number>; fields: others than those."""
+    """Returns node n<number> at 10.0.0.<number> in zone z<number>. `fields` override the defaults."""
     defaults = dict(
         id=f"{number:016x}",
         name=f"n{number}",

@@ -1,4 +1,4 @@
-"""A memcached server of a page: enough of the text protocol to test a client against, and ways to misbehave."""
+"""A minimal memcached server, with enough of the text protocol to test a client, and with fault modes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from objstore.runtime import green
 
 
 class FakeMemcached:
-    """entries: wire key -> (flags, value). mode: 'ok', 'silent' (never answers), 'garbage', 'close'."""
+    """entries: wire key -> (flags, value). mode: 'ok', 'silent' (never responds), 'garbage' or 'close'."""
 
     def __init__(self) -> None:
         self.entries: dict[str, tuple[str, bytes]] = {}

@@ -1,7 +1,7 @@
-"""Prints a directory for the files of tests, in memory where that will do: python -m tests.support.memory_files
+"""Prints a directory for test files, in memory if possible: python -m tests.support.memory_files
 
-For tests that do not depend on a disk: what a power cut leaves of unsynced files is computed there (durability.py).
-It will not do without extended attributes (Linux before 6.6) or with too little room (64 MiB in many containers).
+It is for tests that do not depend on a real drive. They compute the effects of a power cut (durability.py). Memory is
+not used if it lacks extended attributes (Linux before 6.6) or free space (many containers have only 64 MiB).
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from pathlib import Path
 
 MEMORY = Path("/dev/shm")
 ROOM_BYTES = 1 << 30
-"""Several times what the tests of one process take, which remove what they leave."""
+"""Several times the space that the tests of one process need. Tests remove their own files."""
 
 
 def has_attributes(directory: Path) -> bool:
-    """Whether files there may have extended attributes of users."""
+    """Returns whether files in the directory support user extended attributes."""
     with tempfile.NamedTemporaryFile(dir=directory) as file:
         try:
             os.setxattr(file.name, "user.objstore", b"1")
@@ -27,7 +27,7 @@ def has_attributes(directory: Path) -> bool:
 
 
 def directory_for_tests(memory: Path = MEMORY, room_bytes: int = ROOM_BYTES) -> Path:
-    """`memory`, or else where temporary files are."""
+    """Returns `memory` if it is suitable, and otherwise the default temporary directory."""
     will_do = memory.is_dir() and shutil.disk_usage(memory).free >= room_bytes and has_attributes(memory)
     return memory if will_do else Path(tempfile.gettempdir())
 

@@ -1,8 +1,8 @@
-"""File systems of their own for a node's disk: mounted, unmounted, full, and such as give EIO. Only root may.
+"""Dedicated file systems for a node's drive, which tests can unmount, fill, or make return EIO. Requires root.
 
 with Mount(image_directory, point, "ext4", size_bytes) as disk:
     disk.unmount(); disk.mount()
-    disk.lose_the_end(of)            reading what lies behind it gives EIO, as from a disk with bad blocks
+    disk.lose_the_blocks_of(file)    reading the file returns EIO, as on a drive with bad blocks
 """
 
 from __future__ import annotations
@@ -17,11 +17,14 @@ from tests.support.packages import programs
 
 
 class CannotMount(pytest.skip.Exception):
-    """Not here; says why. A test that lets this pass is skipped."""
+    """Mounting is not possible here, for the given reason. A test that does not catch this is skipped."""
 
 
 class Mount:
-    """kind: tmpfs (gone when it is unmounted) or ext4 (a loop device, whose image stays). point: made when absent."""
+    """A file system at `point`, which is created if necessary.
+
+    kind: tmpfs, which loses its data when unmounted, or ext4 on a loop device, whose image is kept.
+    """
 
     def __init__(self, images: Path, point: Path, kind: str, size_bytes: int) -> None:
         self.point = point
@@ -43,12 +46,12 @@ class Mount:
             self.unmount()
 
     def make_anew(self) -> None:
-        """An empty file system, as on a disk that was replaced. Not while it is mounted."""
+        """Creates an empty file system, as on a replaced drive. It must not be mounted."""
         maker = programs({"mkfs.ext4": "e2fsprogs"})["mkfs.ext4"]
         self.image.unlink(missing_ok=True)
         with open(self.image, "wb") as image:
             image.truncate(self._size_bytes)
-        # No journal, no lazy writing of tables: nothing writes to it by itself.
+        # Without a journal and lazy table initialization, nothing writes to the file system in the background.
         _run([str(maker), "-q", "-O", "^has_journal", "-E", "lazy_itable_init=0", "-m", "0", str(self.image)])
 
     def mount(self) -> None:
@@ -58,11 +61,11 @@ class Mount:
             _run(["mount", "-o", "loop,errors=continue", str(self.image), str(self.point)])
 
     def unmount(self) -> None:
-        """At once, whoever has files open there: as when a disk is pulled."""
+        """Unmounts immediately, even with open files, as when a drive is pulled."""
         _run(["umount", "--lazy", str(self.point)])
 
     def lose_the_blocks_of(self, file: Path) -> None:
-        """Reading this file gives EIO from now on: its blocks lie behind the end of the device."""
+        """Makes reads of this file return EIO, by shrinking the device so that it ends before the file's blocks."""
         first = _first_byte_on_device(file)
         os.sync()
         with open(file, "rb") as opened:
@@ -72,7 +75,7 @@ class Mount:
 
 
 def _first_byte_on_device(file: Path) -> int:
-    """By FIEMAP: where the file's first extent lies."""
+    """Returns the offset of the file's first extent, using FIEMAP."""
     import array
     import fcntl
     import struct

@@ -1,13 +1,13 @@
-"""A network of nodes in namespaces of this machine: real links, which can be cut, one way or both, and healed.
+"""A network of nodes in network namespaces, with real links that can be cut in one or both directions and restored.
 
     with Network(["n1", "n2", "n3"]) as network:
         network.call("n1", function, argument)          runs in n1's network
-        with network.split(["n1"], ["n2", "n3"]): ...   neither side hears the other
-        with network.deaf("n1", ["n2"]): ...            n1 does not hear n2, which hears n1
+        with network.split(["n1"], ["n2", "n3"]): ...   no packets pass between the sides
+        with network.deaf("n1", ["n2"]): ...            n1 receives nothing from n2, but n2 receives from n1
 
-Each node has a namespace with one veth; all of them hang on a bridge in a namespace of its own, so that the machine's
-own network is not touched. A link is cut by telling the sender a wrong hardware address of the receiver: what is sent
-vanishes without a word, as with a broken switch, and no firewall is needed. Only root may do this: see why_not().
+Each node has a namespace with one veth. All are attached to a bridge in a separate namespace, so the host's network is
+not touched. A link is cut by giving the sender a wrong hardware address for the receiver. Packets are then dropped
+silently, as by a broken switch, and no firewall is needed. This requires root; see why_not().
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ P = ParamSpec("P")
 T = TypeVar("T")
 _CLONE_NEWNET = 0x40000000
 _NOWHERE = "02:00:00:00:00:fe"
-"""A hardware address that nobody has."""
+"""An unused hardware address."""
 _CALLS_AT_ONCE = 40
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def why_not() -> str:
-    """Why no network can be made here; "" where one can. For the reason of a skipped test."""
+    """Returns why namespaces cannot be created here, as the reason for skipping a test, or "" if they can."""
     if os.geteuid() != 0:
         return "only root may make network namespaces: run this as root"
     try:
@@ -54,12 +54,12 @@ def why_not() -> str:
 
 
 class NetworkError(Exception):
-    """ip refused something; says what."""
+    """An `ip` command failed. The message has the details."""
 
 
 class Network:
-    """names: of the nodes. Addresses are of a private network, 10.x.y.1 and on, the same in every run. is_ipv6: they
-    are fd00:…::1 and on."""
+    """The network of the named nodes. Their addresses are the same in every run: from 10.x.y.1, or fd00:…::1 for
+    IPv6."""
 
     def __init__(self, names: Sequence[str], *, is_ipv6: bool = False) -> None:
         self.names = list(names)
@@ -84,7 +84,7 @@ class Network:
         for caller in self._callers.values():
             caller.shutdown()
         for namespace in self._made:
-            # What runs inside keeps it alive; whoever started that has ended it.
+            # A process inside would keep the namespace alive. Its starter is responsible for ending it.
             with suppress(NetworkError):
                 _ip("netns", "del", namespace)
         self._made.clear()
@@ -94,23 +94,23 @@ class Network:
 
     @property
     def _at_once(self) -> list[str]:
-        """IPv6 looks for duplicates first, and does not use the address for a second; here nobody else is."""
+        """Disables IPv6 duplicate address detection, which delays the use of an address by a second."""
         return ["nodad"] if ":" in self._prefix else []
 
     def within(self, name: str) -> list[str]:
-        """Before a command: it runs in the node's network."""
+        """Returns a command prefix that runs a command in the node's network."""
         return ["ip", "netns", "exec", self._name_of(name)]
 
     def call(self, name: str, function: Callable[P, T], *arguments: P.args, **named: P.kwargs) -> T:
-        """function(…), in a thread whose sockets are the node's."""
+        """Calls a function in a thread whose sockets belong to the node's network."""
         if name not in self._callers:
             self._callers[name] = ThreadPoolExecutor(_CALLS_AT_ONCE, name, _enter, (self._name_of(name),))
         return self._callers[name].submit(function, *arguments, **named).result()
 
-    # Cutting and healing
+    # Cutting and restoring links
 
     def cut(self, sender: str, receiver: str) -> None:
-        """Nothing that one sends arrives at the other any more."""
+        """Drops all packets from the sender to the receiver."""
         self._neighbour(sender, "replace", self.address(receiver), "lladdr", _NOWHERE, "nud", "permanent")
 
     def mend(self, sender: str, receiver: str) -> None:
@@ -118,14 +118,14 @@ class Network:
 
     @contextmanager
     def split(self, *sides: Sequence[str]) -> Iterator[None]:
-        """Nobody of one side hears anybody of another."""
+        """Drops all packets between different sides."""
         pairs = [(a, b) for side in sides for a in side for other in sides if other is not side for b in other]
         with self._all_cut(pairs):
             yield
 
     @contextmanager
     def deaf(self, node: str, to: Sequence[str]) -> Iterator[None]:
-        """What these send to the node never arrives."""
+        """Drops all packets that the nodes in `to` send to `node`."""
         with self._all_cut([(sender, node) for sender in to]):
             yield
 
@@ -142,7 +142,7 @@ class Network:
     def _neighbour(self, name: str, action: str, *arguments: str) -> None:
         _ip("-n", self._name_of(name), "neigh", action, *arguments, "dev", "eth0")
 
-    # Making
+    # Set-up
 
     def _name_of(self, name: str) -> str:
         return f"{self._tag}-{name}"
@@ -163,7 +163,7 @@ class Network:
 
 
 def _enter(namespace: str) -> None:
-    """Of this thread alone. Sockets keep the network they were made in."""
+    """Moves only this thread into a namespace. Sockets stay in the network in which they were created."""
     fd = os.open(f"/run/netns/{namespace}", os.O_RDONLY | os.O_CLOEXEC)
     try:
         if _libc.setns(fd, _CLONE_NEWNET) != 0:

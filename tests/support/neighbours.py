@@ -1,4 +1,4 @@
-"""A second cluster that takes the ports of a stopped node, and what tests of identity look at."""
+"""A second cluster that takes over the ports of a stopped node, and helpers for tests of cluster identity."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ def neighbour(directory: Path, first: Cluster, node: str, **options) -> Cluster:
 
 
 def stored(drive: Path) -> list[Path]:
-    """The objects and databases on a drive."""
+    """Returns the objects and databases on a drive."""
     return sorted(path for pattern in ("*.data", "*.ts", "*.db") for path in drive.rglob(pattern))
 
 
 def reasons(cluster: Cluster, what: str = "") -> list[dict[str, str]]:
-    """The reasons that `objstore status` gives, or those of one kind."""
+    """Returns the problems that `objstore status` reports, or those of one kind."""
     found = json.loads(objstore("status", cluster.directory.root, "--json")[1])["reasons"]
     return [reason for reason in found if what in ("", reason["what"])]
 
 
 def swap(one: Path, other: Path) -> None:
-    """Each drive takes the other's place."""
+    """Swaps two drives."""
     aside = one.with_name(f"{one.name}.aside")
     one.rename(aside)
     other.rename(one)

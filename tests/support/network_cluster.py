@@ -1,12 +1,12 @@
-"""A cluster whose nodes are machines of a network: each with a directory, rings, a proxy and a supervisor of its own.
+"""A cluster whose nodes are separate hosts of a Network, each with its own directory, rings, proxy and supervisor.
 
     with Network(NODES) as network, NetworkCluster(directory, network) as cluster:
         with network.split(["n1", "n2"], ["n3", "n4"]):
             cluster.through("n1").request("PUT", "/c/o", b"from one half")
         Scene(cluster).heal()
 
-The nodes' files are those of `objstore init`, with addresses of the network; objects and databases travel in-band, for
-`objstore up` serves rsync on loopback alone.
+The nodes have the files of `objstore init`, with the network's addresses. Objects are replicated with ssync and
+databases over HTTP, because `objstore up` serves rsync only on loopback.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from tests.support.rounds import Part, Rounds
 
 
 class Machine(Cluster):
-    """One node, and its proxy: requests come from the node itself."""
+    """One node and its proxy. Requests are sent from within the node's network."""
 
     def __init__(self, directory: Path, network: Network, node: str) -> None:
         super().__init__(directory, within=network.within(node))
@@ -47,9 +47,12 @@ class Machine(Cluster):
 
 
 class NetworkCluster:
-    """options: of `objstore up`. configure: called with the Cluster whose files become everybody's. policies,
-    consistency: as Cluster's. It is a Site of tests/support/healing.py; what comes from nowhere comes through the first
-    node."""
+    """A Site (tests/support/healing.py). Requests that name no node go through the first one.
+
+    options: Flags for `objstore up`.
+    configure: Called with the Cluster whose files are copied to all nodes.
+    policies, consistency: As for Cluster.
+    """
 
     def __init__(
         self,
@@ -110,7 +113,7 @@ class NetworkCluster:
         self.machines[node].device_path(node).mkdir(parents=True)
 
     def _with_addresses(self, ring: Ring) -> Ring:
-        """Zones are numbered as nodes are."""
+        """Returns the ring with the network's addresses. Zone numbers correspond to node numbers."""
         devices = []
         for device in ring.devices:
             assert device is not None, "a new ring has no gaps"
@@ -121,15 +124,15 @@ class NetworkCluster:
     # Nodes
 
     def through(self, node: str) -> Machine:
-        """As a client of this node's proxy."""
+        """Returns a client of this node's proxy."""
         return self.machines[node]
 
     def kill_node(self, node: str) -> None:
-        """Everything of it dies, its proxy as well."""
+        """Kills all processes of a node, including its proxy."""
         self.machines[node].crash()
 
     def start_node(self, node: str) -> None:
-        """From whatever thread: what is started dies with the thread that starts it (PR_SET_PDEATHSIG)."""
+        """Starts a node from a dedicated thread, because a process dies with its starting thread (PR_SET_PDEATHSIG)."""
         self._starter.submit(self.machines[node].start, *self._options).result()
 
     def pids(self, node: str | None = None, role: str | None = None) -> list[int]:
@@ -137,11 +140,11 @@ class NetworkCluster:
         return [pid for name in wanted for pid in self.machines[name].pids(role=role)]
 
     def set_clock(self, node: str, ahead_s: int) -> None:
-        """From its next start on the node's time is wrong by so much. Raises ToolsMissing."""
+        """Offsets the node's clock from its next start. Raises ToolsMissing."""
         self.machines[node].within = (*self.network.within(node), *(_with_clock(ahead_s) if ahead_s else ()))
 
     def freeze(self, node: str, role: str | None = None) -> list[int]:
-        """Without a role everything of it, its proxy as well."""
+        """Freezes one role, or all processes of the node including its proxy."""
         return self.machines[node].freeze(None, role)
 
     def thaw(self, pids: Sequence[int]) -> None:
@@ -150,7 +153,7 @@ class NetworkCluster:
     def device_path(self, node: str, device: str = "d1") -> Path:
         return self.machines[node].device_path(node, device)
 
-    # As a Site
+    # The Site interface
 
     def request(
         self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None, *, query: str = ""
@@ -177,7 +180,7 @@ class NetworkCluster:
 
 
 def _with_clock(ahead_s: int) -> list[str]:
-    """Before a command. Not by the program faketime: that stays between us and what it runs."""
+    """Returns a command prefix that offsets the clock. The faketime program would remain as an intermediate process."""
     programs({"faketime": "faketime"})
     (library,) = Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
     return ["env", f"LD_PRELOAD={library}", f"FAKETIME={ahead_s:+}s", "FAKETIME_DONT_FAKE_MONOTONIC=1"]

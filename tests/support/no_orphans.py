@@ -1,13 +1,12 @@
 """Runs a command and leaves none of its processes behind: python -m tests.support.no_orphans COMMAND...
 
-bin/runtests runs pytest by it. Tests start servers, some of them in sessions of their own; when pytest dies, these
-would go on. A process started here is adopted by this one when its parent ends (PR_SET_CHILD_SUBREAPER, prctl(2)),
-wherever it has gone, so that all that is left can be found and ended when the command has ended. No other process is
-touched.
+bin/runtests runs pytest through this module. Tests start servers, some in their own sessions, which would survive if
+pytest died. This process adopts every descendant whose parent exits (PR_SET_CHILD_SUBREAPER, prctl(2)), so it can find
+and kill all that remain after the command. It touches no other process.
 
-SIGINT, SIGTERM and SIGHUP reach the command's process group as SIGINT, once, as a terminal's Ctrl-C would: pytest tears
-its fixtures down. The command is killed when that takes longer than PATIENCE_S, or at the second SIGINT. The exit code
-is the command's.
+SIGINT, SIGTERM and SIGHUP are forwarded to the command's process group as one SIGINT, like Ctrl-C in a terminal, so
+that pytest tears down its fixtures. The command is killed if that takes longer than PATIENCE_S, or at the second
+SIGINT. The exit code is the command's.
 """
 
 from __future__ import annotations
@@ -37,13 +36,13 @@ def main(argv: Sequence[str]) -> int:
 
 
 class _Command:
-    """In a process group of its own: what a terminal sends to this one's group must not reach it twice."""
+    """The command, in its own process group so that a terminal's signals do not reach it twice."""
 
     def __init__(self, argv: Sequence[str]) -> None:
         self._is_interrupted = False
         self._waiting: list[signal.Signals] = []
         self._pid = 0
-        # SIGINT also where it is ignored, as it is by what a script starts in the background; SIGHUP not under nohup.
+        # Handle SIGINT even if it is ignored, as in a script's background job. Leave SIGHUP ignored under nohup.
         is_deaf = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
         for number in (signal.SIGINT, signal.SIGTERM, *(() if is_deaf else (signal.SIGHUP,))):
             signal.signal(number, self._pass_on)
@@ -53,13 +52,13 @@ class _Command:
             self._pass_on(number, None)
 
     def wait(self) -> int:
-        """The exit code, 128 and the signal's number where one ended it. Adopted processes are reaped meanwhile."""
+        """Returns the exit code, or 128 plus the number of the fatal signal. Reaps adopted processes meanwhile."""
         pid, status = 0, 0
         while pid != self._pid:
             pid, status = os.waitpid(-1, 0)
         self._pid = 0
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM):
-            signal.signal(number, signal.SIG_IGN)  # What is left to do is bounded, and the exit code is known.
+            signal.signal(number, signal.SIG_IGN)  # The remaining work is bounded, and the exit code is known.
         code = os.waitstatus_to_exitcode(status)
         return code if code >= 0 else 128 - code
 
@@ -74,13 +73,13 @@ class _Command:
             self._send(signal.SIGKILL)
 
     def _send(self, number: signal.Signals) -> None:
-        """wait() alone reaps the process: until then its number, which is its group's, is nobody else's."""
+        """Signals the process group. Only wait() reaps the process, so its id cannot have been reused."""
         if self._pid:
             os.killpg(self._pid, number)
 
 
 def _end_all() -> list[str]:
-    """Kill all descendants, and again what they start meanwhile, until there are none. A line for each."""
+    """Kills all descendants repeatedly until none is left. Returns a line that describes each."""
     lines: dict[int, str] = {}
     give_up_s = time.monotonic() + PATIENCE_S
     while found := _descendants(os.getpid()):
@@ -98,7 +97,7 @@ def _end_all() -> list[str]:
 
 
 def reap() -> None:
-    """Children that have ended, whoever they are."""
+    """Reaps all children that have exited."""
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
@@ -107,14 +106,14 @@ def reap() -> None:
 
 
 def _descendants(ancestor: int) -> list[int]:
-    """Living ones."""
+    """Returns the living descendants of a process."""
     children: dict[int, list[int]] = {}
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             try:
                 state, parent = (entry / "stat").read_text().rpartition(")")[2].split()[:2]
             except OSError:
-                continue  # It has ended since.
+                continue  # The process has exited in the meantime.
             if state != "Z":
                 children.setdefault(int(parent), []).append(int(entry.name))
     found, waiting = [], [ancestor]

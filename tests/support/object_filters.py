@@ -1,12 +1,12 @@
-"""The filters for large objects, links and versions over real storage servers in this process, with faults to order.
+"""The large object, symlink and versioning filters over real in-process storage servers, with fault injection.
 
     with StorageNodes(tmp_path) as nodes:
         site = filtered(nodes.proxy())
         site.faults.append(lambda environ: 503 if environ["REQUEST_METHOD"] == "PUT" else None)
         site.put("/v1/AUTH_a/c/o", body=b"x")
 
-A fault stands between the filters and the proxy: it sees every request that reaches that far, and answers it with the
-status or the Response that it returns. What went down is in `seen`, as (method, path, query).
+A fault sits between the filters and the proxy. It sees every request that gets that far, and can respond by returning a
+status or a Response. `seen` records these requests as (method, path, query).
 """
 
 from __future__ import annotations
@@ -24,8 +24,12 @@ from tests.support.storage_nodes import ProxyClient
 
 
 class FilteredClient(ProxyClient):
-    """A ProxyClient of the whole pipeline. page_rows: what a dynamic large object takes for a full page. inside(app):
-    what stands between these filters and the proxy. outside(app): what stands before them."""
+    """A ProxyClient for the whole pipeline.
+
+    page_rows: The number of rows that a dynamic large object treats as a full listing page.
+    inside: Wraps the application between these filters and the proxy.
+    outside: Wraps these filters.
+    """
 
     def __init__(self, proxy, page_rows=10000, inside=lambda app: app, outside=lambda app: app, **slo_settings):
         self.faults = []
@@ -50,10 +54,10 @@ class FilteredClient(ProxyClient):
         return app
 
     def methods(self, method):
-        """Paths that were asked with a method."""
+        """Returns the paths that were requested with a method."""
         return [path for seen, path, _ in self.seen if seen == method]
 
 
 def fails(method, mark, status=503):
-    """A fault: requests of a method whose path holds `mark`."""
+    """Returns a fault for the requests with this method whose path contains `mark`."""
     return lambda environ: status if environ["REQUEST_METHOD"] == method and mark in environ["PATH_INFO"] else None

@@ -1,4 +1,4 @@
-"""An object server in this process: its app over a temporary directory, called without sockets."""
+"""An in-process object server on a temporary directory, called without sockets."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(2, "silver")])
 
 @dataclass
 class RecordingDelivery:
-    """Takes every row, or none: `accepts` decides by target."""
+    """Records container updates, and accepts or rejects them according to `accepts`."""
 
     rows: list[tuple[ContainerReplica, ContainerUpdate, bool]] = field(default_factory=list)
     accepts: bool = True
@@ -44,7 +44,7 @@ class RecordingDelivery:
 
 
 class FakeBody:
-    """wsgi.input of one or more chunked bodies. cut: the sender goes away after what is there."""
+    """A wsgi.input with one or more chunked bodies. cut: The sender disconnects after the given data."""
 
     def __init__(self, sequences: Iterable[bytes], *, piece: int = 1 << 30, cut: bool = False) -> None:
         self._sequences = list(sequences)
@@ -86,7 +86,7 @@ class FakeBody:
 
 
 class LineBody(FakeBody):
-    """wsgi.input of a conversation that is read line by line."""
+    """A wsgi.input that is read line by line."""
 
     def readline(self, limit: int = -1) -> bytes:
         end = self._current.find(b"\n") + 1 or len(self._current)
@@ -95,7 +95,7 @@ class LineBody(FakeBody):
 
 
 class FakeSink:
-    """Where a TransferBody goes when there is no socket."""
+    """An in-memory destination for a TransferBody, in place of a socket."""
 
     def __init__(self) -> None:
         self.content = bytearray()
@@ -122,7 +122,7 @@ class Answer:
 
 
 class ObjectNode:
-    """One object server under `root`, with the devices named."""
+    """One object server under `root`, with the named drives."""
 
     def __init__(
         self,
@@ -157,7 +157,8 @@ class ObjectNode:
         *,
         iterate: bool = False,
     ) -> Answer:
-        """path: percent-encoded. headers: names in any case. Chunked unless a Content-Length is given."""
+        """Sends a request with a percent-encoded path and headers in any case. It is chunked without a
+        Content-Length."""
         source = body if isinstance(body, FakeBody) else FakeBody([body])
         environ = {
             "REQUEST_METHOD": method,
@@ -190,7 +191,7 @@ class ObjectNode:
 
 
 def _collect(response: Iterable[bytes], iterate: bool) -> tuple[bytes, Exception | None]:
-    """All bytes of a body, by transfer() where it has that; and what it broke with, if it did."""
+    """Returns the bytes of a body, using transfer() if available, and the exception that interrupted it, if any."""
     sink = FakeSink()
     try:
         if isinstance(response, TransferBody) and not iterate:

@@ -1,4 +1,4 @@
-"""Builders for tests of the object engine: addresses, engines, and bytes on their way in."""
+"""Builders for tests of the storage engines: addresses, engines and uploads."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
 LARGE_METADATA = {f"x_object_meta_{number}": "v" * 250 for number in range(40)}
-"""More than the attributes of a file on ext4 hold."""
+"""More metadata than fits in the extended attributes of a file on ext4."""
 MD5_OF_HELLO = "5d41402abc4b2a76b9719d911017c592"
 
 
@@ -57,7 +57,7 @@ def put(
     next_part_power: int | None = None,
     **headers: str,
 ) -> None:
-    """headers: underscores stand for dashes."""
+    """Stores an object. Underscores in header names become dashes."""
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     kept = {"content-type": "text/plain", "etag": MD5_OF_HELLO, **named}
     with engine.create(address, len(body)) as writer:

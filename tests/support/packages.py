@@ -1,4 +1,5 @@
-"""Programs that tests need and the machine may lack: installed by apt where that is possible, else said."""
+"""Programs that tests need but the machine may lack. They are installed with apt if possible, or reported as
+missing."""
 
 from __future__ import annotations
 
@@ -15,12 +16,14 @@ INSTALL_S = 600.0
 
 
 class ToolsMissing(pytest.skip.Exception):
-    """A program is not there and cannot be installed here; says why. A test that lets this pass is skipped, so that
-    those without root or apt-get can run all others."""
+    """A program is missing and cannot be installed, for the given reason.
+
+    A test that does not catch this is skipped, so that all other tests can run without root or apt-get.
+    """
 
 
 def programs(packages: Mapping[str, str]) -> dict[str, Path]:
-    """Where each program is, by name. packages: program → the Debian package that has it. Raises ToolsMissing."""
+    """Returns the path of each program. packages maps each program to its Debian package. Raises ToolsMissing."""
     path = os.environ.get("PATH", "") + ":/usr/sbin:/sbin"
     missing = [name for name in packages if shutil.which(name, path=path) is None]
     if missing:
@@ -37,7 +40,7 @@ def apt_install(names: Sequence[str]) -> None:
     if program is None or os.geteuid() != 0:
         raise ToolsMissing(f"{', '.join(names)} not installed, and only root may apt-get install them")
     environ = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
-    # Groups of tests run side by side, and apt-get fails while another is at work.
+    # Groups of tests run concurrently, and apt-get fails while another instance is running.
     with open(program, "rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         run(["apt-get", "update", "-qq"], environ)
@@ -45,7 +48,7 @@ def apt_install(names: Sequence[str]) -> None:
 
 
 def run(command: Sequence[str], environ: Mapping[str, str] | None = None) -> None:
-    """Run an installer to its end. Raises ToolsMissing."""
+    """Runs an installer to completion. Raises ToolsMissing."""
     try:
         done = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=INSTALL_S)
     except subprocess.TimeoutExpired as error:

@@ -1,4 +1,4 @@
-"""Passes for tests of what runs them, and the runner as tests want it: no jitter, a recon directory of their own."""
+"""Fake passes for tests of the runner, and a runner without jitter that has its own recon directory."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from objstore.runtime.telemetry.statsd import Statsd
 
 
 class ListedPass:
-    """Jobs that are given, and what running one does. What happened is in drawn_by, ran, running_most and reports."""
+    """A pass with given jobs and a given action. It records events in drawn_by, ran, running_most and reports."""
 
     name = "object-tester"
 

@@ -1,15 +1,15 @@
-"""ScriptedPeers: a connection pool whose nodes say what a test tells them to, without servers.
+"""ScriptedPeers, a connection pool whose nodes give scripted responses without servers.
 
     peers = ScriptedPeers()
-    peers.on(node, Says(201))                     one answer, at once
-    peers.on(node, Says(201, after_s=0.05))       a slow one
-    peers.on(node, REFUSES)                       no connection
-    peers.on(node, SILENT)                        accepts everything, answers nothing
-    peers.on(node, Breaks())                      closes without an answer
-    peers.otherwise(Says(404))                    everybody else
+    peers.on(node, Says(201))                     an immediate response
+    peers.on(node, Says(201, after_s=0.05))       a slow response
+    peers.on(node, REFUSES)                       refuses the connection
+    peers.on(node, SILENT)                        accepts everything and never responds
+    peers.on(node, Breaks())                      closes without a response
+    peers.otherwise(Says(404))                    all other nodes
 
-A node with several lines uses them up one per request and repeats the last. `requests` holds what was asked, in order.
-Descriptors are real (socket pairs), so that waiting works; time is real too, in hundredths of a second.
+A node with several entries uses one per request and repeats the last. `requests` lists the requests in order. The
+descriptors are real socket pairs, so that waiting works. Delays are real too, in hundredths of a second.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from objstore.runtime import green
 
 @dataclass
 class Says:
-    """An answer. pieces: of the body; an exception among them is raised in its place."""
+    """A scripted response. pieces: The pieces of the body. An exception among them is raised when it is reached."""
 
     status: int = 200
     headers: dict = field(default_factory=dict)
@@ -35,13 +35,13 @@ class Says:
     """Headers of a 100 Continue to send first, or () for none."""
     interim_after_s: float = 0.0
     stuck: bool = False
-    """Takes no byte of the body after its head."""
+    """The node accepts no body bytes after the request head."""
     breaks_after: int | None = None
-    """Breaks once it has taken this many bytes of body."""
+    """The connection breaks after this many body bytes."""
     ends_at_last: bool = False
-    """Breaks instead of its final answer, once it has the whole body."""
+    """The connection breaks after the whole body, instead of the final response."""
     ends_early: Says | Breaks | None = None
-    """Said once the first bytes of body are taken, in place of the answer; it takes the rest as if nothing were."""
+    """Replaces the response and is sent after the first body bytes. The node still accepts the rest of the body."""
 
     @property
     def all_pieces(self):
@@ -50,7 +50,7 @@ class Says:
 
 @dataclass
 class Breaks:
-    """Closes the connection instead of answering."""
+    """Closes the connection instead of responding."""
 
     after_s: float = 0.0
 
@@ -61,7 +61,7 @@ SILENT = Says(status=0)
 
 @dataclass
 class Asked:
-    """A request as a node got it."""
+    """A request as a node received it."""
 
     address: tuple[str, int]
     method: str
@@ -83,7 +83,7 @@ class ScriptedPeers:
         self._connections = []
 
     def shut(self):
-        """Close what a test has left open."""
+        """Closes the connections that a test has left open."""
         for connection in self._connections:
             connection.shut()
 
@@ -114,7 +114,7 @@ class ScriptedPeers:
     connect_new = connect
 
     def times_call(self, host, port, timeout_s):
-        """All questions come by connections of their own."""
+        """Offers no shared connection, so every timestamp query uses its own."""
 
 
 class ScriptedConnection:

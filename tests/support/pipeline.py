@@ -1,4 +1,4 @@
-"""A WSGI app that records what reaches it, and a client that calls any app without a server."""
+"""A WSGI app that records its requests, and a client that calls any app without a server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Answer = Callable[[Environ], Response]
 
 
 class RecordingApp:
-    """Answers every request with what `answer` makes of it, and keeps the environs in `seen` and bodies in `bodies`."""
+    """Responds to every request according to `answer`, and records environs in `seen` and bodies in `bodies`."""
 
     def __init__(self, answer: Answer | Response | None = None) -> None:
         self.seen: list[Environ] = []
@@ -41,7 +41,7 @@ def make_environ(
     body: bytes = b"",
     **extra: Any,
 ) -> Environ:
-    """An environ as our server makes one. headers: mapping or pairs."""
+    """Returns an environ like those of objstore's server. headers: A mapping or pairs."""
     environ: Environ = {
         "REQUEST_METHOD": method,
         "PATH_INFO": path,
@@ -63,7 +63,7 @@ def make_environ(
 
 
 class Reply:
-    """An answer read to its end."""
+    """A response that has been read completely."""
 
     def __init__(self, response: SubResponse, environ: Environ) -> None:
         self.status = response.status
@@ -78,7 +78,7 @@ def send(app: WSGIApp, method: str = "GET", path: str = "/v1/AUTH_test", **optio
 
 
 def finish(environ: Environ, **facts: Any) -> None:
-    """Do what the server does when an exchange is over."""
+    """Runs the finish callbacks, as the server does at the end of an exchange."""
     outcome = ExchangeOutcome(
         **{
             "status": 200,

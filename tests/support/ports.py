@@ -1,8 +1,8 @@
-"""Ports for servers that are started in a moment: nobody else takes them between now and then, nor while they are down.
+"""Reserved ports for test servers, which stay free before the server starts and while it is down.
 
-A port that the kernel picked is its to pick again, for any connection of anybody, until a server has bound it. So these
-lie below the kernel's range, in blocks that the tests of this machine reserve among each other by file locks; a lock
-ends with its process, however that ends.
+The kernel may reuse an ephemeral port for any connection until a server binds it. These ports therefore lie below the
+ephemeral range, in blocks that the tests on this machine reserve with file locks. A lock is released when its process
+ends, however that happens.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ BLOCK = 100
 _FIRST, _LAST = 10_000, 30_000
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
 _TAKEN = {17_300}
-"""Ports that stand in a directory of tests/vectors."""
+"""Ports that a cluster directory in tests/vectors uses."""
 
 
 class PortBlock:
-    """BLOCK ports from `first` on, until release()."""
+    """A reservation of BLOCK ports starting at `first`, which lasts until release()."""
 
     def __init__(self) -> None:
         folder = Path(tempfile.gettempdir()) / f"objstore-test-ports-{os.getuid()}"
@@ -34,7 +34,7 @@ class PortBlock:
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 _require_free(first)
-            except OSError:  # Reserved by another test, or used by somebody who reserves nothing.
+            except OSError:  # Reserved by another test, or used by an unrelated process.
                 os.close(fd)
                 continue
             self.first, self._fd = first, fd
@@ -42,14 +42,14 @@ class PortBlock:
         raise AssertionError(f"every block of ports is reserved; locks are in {folder}")
 
     def release(self) -> None:
-        """Give the ports back; once or more often."""
+        """Releases the ports. It may be called repeatedly."""
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
 
 
 def _require_free(first: int) -> None:
-    """Raises OSError when somebody uses one of a block's ports."""
+    """Raises OSError if a port of the block is in use."""
     for port in range(first, first + BLOCK):
         with socket.socket() as sock:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -57,6 +57,6 @@ def _require_free(first: int) -> None:
 
 
 def _last() -> int:
-    """Where the kernel's own range begins, if that leaves enough below it."""
+    """Returns the start of the ephemeral range if enough ports lie below it, and otherwise _LAST."""
     lowest = int(_EPHEMERAL.read_text().split()[0])
     return lowest if _FIRST + 20 * BLOCK <= lowest < _LAST else _LAST

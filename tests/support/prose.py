@@ -1,7 +1,7 @@
 """Wraps the lines of README.md, CHANGELOG.md, SECURITY.md and doc/: python -m tests.support.prose
 
-Only lines that are too long are touched: what does not fit goes to the next line of its paragraph. Tables, headings and
-code stay, and no line ends within `code` or a [link](…).
+Only lines that are too long are changed. The excess moves to the next line of the paragraph. Tables, headings and code
+blocks are left alone, and no line is broken within `code` or a [link](…).
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ LENGTH_MAX = 120
 _ITEM = re.compile(r"\s*([-*+]|\d+\.)\s+")
 _WHOLE = re.compile(r"`[^`]*`|\[[^\]]*\]\([^)]*\)")
 _MARKUP = re.compile(r"([-*+>]|\d+[.)])(\s|$)|[#|>]|```")
-"""What would begin something else at the beginning of a line."""
+"""Text that would be parsed as markup at the start of a line."""
 
 
 def wrapped(text: str) -> str:
-    """The text of a page with no line of prose above LENGTH_MAX."""
+    """Returns the text of a page with no line of prose longer than LENGTH_MAX."""
     lines = text.split("\n")
     is_fenced = is_code = False
     at = 0
@@ -35,7 +35,7 @@ def wrapped(text: str) -> str:
 
 
 def _broken(line: str, following: list[str]) -> list[str]:
-    """The line in two, the second of which takes up the next one of the same paragraph."""
+    """Splits a line in two, and joins the second part with the next line of the same paragraph."""
     end = _end(line)
     if not end:
         return [line, *following]
@@ -47,7 +47,7 @@ def _broken(line: str, following: list[str]) -> list[str]:
 
 
 def _end(line: str) -> int:
-    """Where the line may end: the last blank that fits; 0 for nowhere."""
+    """Returns the position of the last space at which the line can be broken, or 0 if there is none."""
     whole = [found.span() for found in _WHOLE.finditer(line)]
     for at in range(LENGTH_MAX, _begin(line), -1):
         is_within = any(start < at < end for start, end in whole)
@@ -57,7 +57,7 @@ def _end(line: str) -> int:
 
 
 def _begin(line: str) -> int:
-    """Where its text begins, behind the mark of an item."""
+    """Returns the position at which the line's text begins, after any list marker."""
     item = _ITEM.match(line)
     return item.end() if item else len(line) - len(line.lstrip())
 

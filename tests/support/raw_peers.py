@@ -1,4 +1,4 @@
-"""Peers on loopback that say, byte for byte, what a test tells them to: for what no HTTP server would ever say."""
+"""Peers on loopback that send scripted raw bytes, for responses that no real HTTP server would send."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ def raw_node(port, number=1, device="sdb1"):
 
 @contextmanager
 def raw_peer(pieces, number=1):
-    """(node, heard): answers each request with pieces, one send each, and hangs up at None. heard: all that came."""
+    """Yields a node and the bytes that it has received.
+
+    The node responds to each request with `pieces`, one send each, and closes the connection at None.
+    """
     heard = bytearray()
     tasks = []
 

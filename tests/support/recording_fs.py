@@ -1,4 +1,4 @@
-"""A file system that tells what was done to it, and can stop between any two effects, as a power cut does."""
+"""A file system that records its operations and can stop between any two of them, as in a power cut."""
 
 from __future__ import annotations
 
@@ -8,13 +8,15 @@ from objstore.runtime.disk.fs import Fs
 
 
 class PowerCut(BaseException):
-    """Not an Exception: nothing may catch it and clean up as if the process lived on."""
+    """A simulated power cut. It is not an Exception, so that no handler cleans up as if the process had survived."""
 
 
 class RecordingFs(Fs):
-    """events: (effect, path or what the descriptor is, …) in order. stop_after: effects until PowerCut; None: never.
+    """The recording file system.
 
-    fail: effect → OSError to raise instead of doing it.
+    events: Tuples of (effect, path or description of the descriptor, …), in order.
+    stop_after: The number of effects before PowerCut is raised, or None for never.
+    fail: Maps an effect to the OSError to raise instead of performing it.
     """
 
     def __init__(self, stop_after: int | None = None, fail: dict[str, OSError] | None = None) -> None:
@@ -83,7 +85,7 @@ class RecordingFs(Fs):
         super().set_attributes(target, attributes)
 
     def index(self, effect: str, ending: str) -> int:
-        """Where in events an effect on a path first stands. ending: of its last path."""
+        """Returns the index of the first event with this effect whose last path ends with `ending`."""
         for index, event in enumerate(self.events):
             if event[0] == effect and event[-1].endswith(ending):
                 return index

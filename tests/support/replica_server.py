@@ -1,4 +1,4 @@
-"""A scripted database server on loopback: says what a test tells it to, keeps what it was asked."""
+"""A database server on loopback that gives scripted responses and records its requests."""
 
 from __future__ import annotations
 
@@ -35,8 +35,12 @@ class Asked:
 
 
 class ReplicaServer:
-    """answers: (status, body) in order, the last again and again. A body that is no bytes goes out as JSON. headers: of
-    every answer."""
+    """The scripted application.
+
+    answers: The (status, body) of each response, in order. The last one repeats. A body that is not bytes is sent as
+    JSON.
+    headers: The headers of every response.
+    """
 
     def __init__(self, answers, headers=()):
         self._answers = list(answers)
@@ -64,7 +68,7 @@ class ReplicaServer:
 
 @contextmanager
 def replica_server(*answers, device="sdb3", partition=7, hash_hex="0" * 32, headers=()):
-    """(the server, a Place on it, DatabasePeers to call it with)."""
+    """Yields the server, the location of a database on it, and a DatabasePeers client."""
     server = ReplicaServer(answers, headers)
     with running_server(server) as running:
         node = ReplicaLocation(make_device(1, port=running.port, replication_port=running.port, device=device), index=0)

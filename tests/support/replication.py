@@ -1,4 +1,4 @@
-"""Object replicators over StorageNodes: the real pass, on real sockets, one for each node."""
+"""Real object replicators for StorageNodes, one per node, which communicate over real sockets."""
 
 from __future__ import annotations
 
@@ -38,11 +38,11 @@ from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.engine import DiskEngine
 
 RECENT = float(int(time.time()) - 3600)
-"""An hour ago: far from the age at which tombstones go, for the servers go by the real clock."""
+"""One hour ago. The servers use the real clock, so this must be much more recent than the reclaim age."""
 
 
 def make_replicator(nodes, node, *, rsync=None, clock=None, timeout_s=60.0, port=None, **rules) -> ObjectReplicator:
-    """The replicator of one node of StorageNodes. rsync: an RsyncPush; None goes in-band."""
+    """Returns the replicator of one node of StorageNodes. rsync: An RsyncPush, or None to use ssync."""
     cluster = load_cluster(nodes.directory)
     clock = clock or SystemClock()
     devices = Devices(nodes.device_root(node), mount_check=False)
@@ -73,7 +73,7 @@ def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rul
 
 
 def run_pass(replicator, scope=EVERYTHING):
-    """Every job of a pass, one after the other; the counts of all."""
+    """Runs every job of a pass sequentially and returns the summed counts."""
     total = {}
     for jobs in (replicator.jobs(scope), replicator.further_jobs()):
         for job in list(jobs):
@@ -83,7 +83,7 @@ def run_pass(replicator, scope=EVERYTHING):
 
 
 class Copies:
-    """What lies on the devices of StorageNodes, and a way to put something there that no proxy would."""
+    """Direct access to the drives of StorageNodes, to inspect them and to create states that no proxy would."""
 
     def __init__(self, nodes) -> None:
         self.nodes = nodes
@@ -97,7 +97,7 @@ class Copies:
         return self.ring.partition(self.cluster.secrets.digest(*name.split("/", 3)[1:]))
 
     def primaries(self, name: str) -> list[int]:
-        """Numbers of the nodes the ring names."""
+        """Returns the numbers of an object's primary nodes."""
         return self.primaries_of(self.partition(name))
 
     def primaries_of(self, partition: int) -> list[int]:
@@ -130,12 +130,12 @@ class Copies:
         return partition / suffix_of(address.hash_hex) / address.hash_hex
 
     def names(self, node: int, name: str) -> list[str]:
-        """Names in the object's directory on a node."""
+        """Returns the file names in the object's directory on a node."""
         directory = self.directory(node, name)
         return sorted(path.name for path in directory.iterdir()) if directory.is_dir() else []
 
     def read(self, node: int, name: str):
-        """(body, headers) of the object on a node; None when it is not there."""
+        """Returns the body and headers of the object on a node, or None if it is not there."""
         found = self.engine(node).open(self.address(name, node))
         if not hasattr(found, "body"):
             return None
@@ -145,7 +145,7 @@ class Copies:
 
 @dataclass
 class Exchange:
-    """One request as it passed a server. passed: [way, bytes] in the order of the wire, pieces of one way joined."""
+    """One recorded exchange. passed: [direction, bytes] in wire order, with adjacent pieces of one direction joined."""
 
     method: str
     path: str
@@ -159,7 +159,7 @@ class Exchange:
 
 
 class _HeardInput:
-    """wsgi.input that notes what is read from it."""
+    """A wsgi.input that records what is read from it."""
 
     def __init__(self, body, exchange):
         self._body = body
@@ -177,7 +177,7 @@ class _HeardInput:
 
 
 class LoneServer:
-    """One object server with several devices, on loopback; everything it hears and says is in `exchanges`."""
+    """One object server with several drives, on loopback. It records all its traffic in `exchanges`."""
 
     def __init__(self, folder: Path, devices, secrets, clock) -> None:
         self.folder = folder
@@ -236,7 +236,7 @@ class LoneServer:
             writer.commit(at, {"content-type": "text/plain", "etag": etag, **headers})
 
     def replicator(self, *, rsync=None) -> ObjectReplicator:
-        """Of all devices; narrow it by a Scope."""
+        """Returns a replicator for all drives. A PassScope can restrict it."""
         return assemble(
             Devices(self.folder / "devices", False),
             Cluster(self.folder, self.secrets, self.policies, Limits()),

@@ -1,4 +1,5 @@
-"""The directory of a ring holder as `objstore init` leaves it, small: nodes n1, n2 … on 10.0.0.1, 10.0.0.2 …"""
+"""A small directory of a ring coordinator, as `objstore init` creates it, with nodes n1, n2 … at 10.0.0.1, 10.0.0.2
+…"""
 
 from __future__ import annotations
 
@@ -23,7 +24,7 @@ def node(number: int) -> NodeAddress:
 def make_builder(
     ring: str = "object", *, nodes: int = 4, drives: int = 1, replicas: float = 3, part_power: int = 5, hours: int = 1
 ) -> RingBuilder:
-    """Every node in a zone of its own, drives d1, d2 … of weight 100 on each; partitions may move at once."""
+    """Returns a builder with one zone per node and drives d1, d2 … of weight 100. Partitions may move immediately."""
     builder = RingBuilder.create(part_power, replicas, hours)
     for number in range(1, nodes + 1):
         for drive in range(1, drives + 1):
@@ -35,7 +36,7 @@ def make_builder(
 
 
 def make_etc(etc: Path, rings: tuple[str, ...] = RINGS, **options: float) -> Path:
-    """Builders and rings; options as for make_builder."""
+    """Writes builders and rings. options: As for make_builder."""
     etc.mkdir(parents=True, exist_ok=True)
     for ring in rings:
         builder = make_builder(ring, **options)

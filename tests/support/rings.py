@@ -1,4 +1,4 @@
-"""Rings for tests, made without a builder: what matters is that they are the same every time."""
+"""Deterministic rings for tests, created without a builder."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from objstore.ring.model import HASH_BITS, Device, Ring, RingHeader
 
 
 def make_device(device_id: int = 0, *, zone: int = 1, region: int = 1, ip: str = "127.0.0.1", port: int = 6200, **more):
-    """A Device named sd<id>; replication goes to port + 1000 unless told. more: weight, meta, replication_ip …"""
+    """Returns a Device named sd<id>, by default with replication at port + 1000. more: weight, meta, replication_ip
+    …"""
     more.setdefault("replication_ip", ip)
     more.setdefault("replication_port", port + 1000)
     more.setdefault("device", f"sd{device_id}")
@@ -33,7 +34,7 @@ def make_ring(
 
 
 def ring_of(nodes) -> Ring:
-    """Every partition on all of these nodes, at their addresses."""
+    """Returns a ring that places every partition on all of these nodes, at their addresses."""
     rows = [array("H", [number] * 16) for number in range(len(nodes))]
     devices = [
         make_device(number, device=node.name, port=node.address[1], replication_port=node.address[1])

@@ -1,11 +1,11 @@
-"""Passes of a cluster's daemons, once on every node at the same time: how tests have a cluster heal without waiting.
+"""Runs daemon passes on all nodes of a cluster at once, so that tests can repair a cluster without waiting.
 
-    python -m tests.support.rounds DIR [--nodes n1,n2] < names of daemons, a line each
+    python -m tests.support.rounds DIR [--nodes n1,n2] < names of daemons, one per line
 
-Imports once and forks a process per node, which runs a pass of each daemon, as `objstore-<daemon> CONF --once` does.
-For each line it prints one, JSON: node → {"is_complete": …, "jobs": …, "counts": …}. A daemon waits for the one before
-it on all nodes, so that what a round does hangs on no machine's speed. The cluster must have been started with
---no-daemons, or passes would meet.
+The program imports once and forks one process per node, which runs a pass of each daemon as `objstore-<daemon> CONF
+--once` does. For each input line it prints one line of JSON: node → {"is_complete": …, "jobs": …, "counts": …}. A
+daemon starts only when the previous one has finished on all nodes, so the result of a round does not depend on the
+machine's speed. The cluster must have been started with --no-daemons, or passes would overlap.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ ORDER = (
     "account-reaper",
 )
 MENDING = ("object-updater", "container-updater", "object-replicator", "container-replicator", "account-replicator")
-"""What brings copies home and rows where they belong, when nothing is damaged, expired or deleted."""
+"""The daemons that deliver replicas and rows. They suffice if nothing is corrupt, expired or deleted."""
 PATIENCE_S = 600.0
 _ROOT = Path(__file__).parents[2]
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """Of one pass."""
+    """The result of one pass."""
 
     is_complete: bool
     jobs: int
@@ -64,7 +64,7 @@ Reports = Mapping[str, Mapping[str, Report]]
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """Nodes of one directory. nodes: none named: all of them. within: a command that their passes are run by."""
+    """Nodes of one directory, by default all of them. within: A command prefix to run their passes under."""
 
     directory: Path
     nodes: tuple[str, ...] = ()
@@ -72,8 +72,7 @@ class Part:
 
 
 class Rounds:
-    """The daemons of some nodes, as long as the `with` lasts: they remember from round to round, as long-lived ones
-    do."""
+    """The daemons of some nodes, for the duration of a `with` block. They keep their state between rounds."""
 
     def __init__(self, parts: Sequence[Part]) -> None:
         self._parts = parts
@@ -90,7 +89,7 @@ class Rounds:
         self._stack.close()
 
     def run(self, wanted: Iterable[str] = ()) -> Reports:
-        """One pass of each wanted daemon, or of all, on all nodes."""
+        """Runs one pass of each wanted daemon, or of every daemon, on all nodes."""
         names = [name for name in ORDER if not wanted or name in wanted]
         assert set(wanted) <= set(ORDER), wanted
         found: dict[str, dict[str, Report]] = {}
@@ -147,8 +146,11 @@ def _names(text: str) -> tuple[str, ...]:
 
 
 class _Worker:
-    """A node's process: a line with a daemon's name goes in, one with its report comes out. Forked before any hub
-    exists, as everywhere; it ends when it hears no more."""
+    """The process of one node. It reads a daemon's name per line, writes that daemon's report, and exits at end of
+    input.
+
+    Like every process, it is forked before any hub exists.
+    """
 
     def __init__(self, files: Sequence[ServerFile], log: Path) -> None:
         ours, theirs = socket.socketpair()

@@ -1,4 +1,4 @@
-"""Signed headers of S3 requests as clients send them by default, for tests and benchmarks that need no SDK."""
+"""Signs S3 requests as clients do by default, for tests and benchmarks that need no SDK."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.s3.signing import Signer, sha256
 
 
 def signed_headers(signer: Signer, host: str, method: str, target: str, body: bytes = b"") -> dict[str, str]:
-    """With Host, the SHA-256 of the body, and its CRC32 where there is one."""
+    """Returns signed headers with Host, the SHA-256 of the body and, for a non-empty body, its CRC32."""
     headers = {"host": host}
     if body:
         headers["x-amz-checksum-crc32"] = base64.b64encode(zlib.crc32(body).to_bytes(4, "big")).decode()

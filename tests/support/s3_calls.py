@@ -1,4 +1,4 @@
-"""Operations of the S3 API without a server and without signatures: one call at a time, over an app of the test's.
+"""Single calls of S3 operations without a server or signatures, over an application that the test supplies.
 
 call = make_call("GET", bucket="photos", query={"tagging": ""}, app=RecordingApp())
 """
@@ -24,13 +24,13 @@ ACCOUNT, BUCKET = "AUTH_photos", "holidays"
 
 
 def _authorize(request):
-    """As an auth filter's: the owner may do everything in the account, others nothing."""
+    """Authorizes as an auth filter would: the owner may do everything in the account, and other users nothing."""
     request.environ[keys.OWNER] = request.environ.get(keys.REMOTE_USER) == OWNER
     return None if request.environ[keys.OWNER] else page(HTTPStatus.FORBIDDEN)
 
 
 class _Names:
-    """BucketNames of one bucket."""
+    """A BucketNames service with one bucket."""
 
     def owner(self, environ, bucket):
         return ACCOUNT if bucket == BUCKET else None
@@ -39,7 +39,7 @@ class _Names:
 def make_call(
     method="GET", *, key=None, bucket=BUCKET, query=None, headers=None, body=b"", app=None, user=OWNER, sysmeta=None
 ):
-    """user: whose signature it has; None: nobody's. sysmeta: of the container BUCKET, the only one there is."""
+    """user: The signer, or None for an anonymous request. sysmeta: That of BUCKET, the only container."""
     environ = make_environ(method, f"/{bucket}" + (f"/{key}" if key else ""), body=body)
     environ |= {environ_key(name): value for name, value in (headers or {}).items()}
     infos = FixedInfos(containers={(ACCOUNT, BUCKET): ContainerInfo(204, sysmeta=sysmeta or {})})

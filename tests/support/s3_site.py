@@ -1,9 +1,9 @@
-"""S3's operations over real storage servers in this process: what a client asks once its signature has held.
+"""S3 operations over real in-process storage servers, entered after signature verification.
 
 with StorageNodes(tmp_path) as nodes:
     s3 = S3Site(nodes.proxy())
     s3.request("PUT", "/photos/cat.jpg", body=b"x")
-    s3("GET", "photos", "cat.jpg", query={"versionId": "null"})         the same by names
+    s3("GET", "photos", "cat.jpg", query={"versionId": "null"})         addressed by bucket and key
     s3.swift.get("/v1/AUTH_a/photos")
 """
 
@@ -34,7 +34,7 @@ _numbers = itertools.count()
 
 
 class Reply:
-    """code: of an error, else ''."""
+    """An S3 response. code is the error code, or '' on success."""
 
     def __init__(self, answer):
         self.status = answer.status
@@ -44,14 +44,14 @@ class Reply:
 
     @property
     def xml(self):
-        """The document, names without namespaces."""
+        """The parsed document, with namespaces removed from its tags."""
         root = fromstring(self.body)
         for each in root.iter():
             each.tag = each.tag.rpartition("}")[2]
         return root
 
     def texts(self, name):
-        """Of all elements of a name, anywhere in the document."""
+        """Returns the texts of all elements with this name, anywhere in the document."""
         return [each.text or "" for each in fromstring(self.body).iter() if each.tag.rpartition("}")[2] == name]
 
     def text(self, name):
@@ -60,7 +60,7 @@ class Reply:
 
 
 class _Recorded:
-    """A DeletionService."""
+    """A DeletionService that records its calls."""
 
     def __init__(self, deletions, seen):
         self._deletions = deletions
@@ -74,8 +74,12 @@ class _Recorded:
 
 
 class S3Site:
-    """swift: the same site by the Storage API. settings: of [filter:s3api]. deleted_later: (container, object) of what
-    the expirer is to delete."""
+    """A client of the S3 operations.
+
+    swift: A Swift API client of the same site.
+    settings: Options of [filter:s3api].
+    deleted_later: The (container, object) pairs that were queued for the expirer.
+    """
 
     def __init__(self, proxy, account="AUTH_a", **settings):
         self.swift = FilteredClient(proxy, outside=self._front)
@@ -93,7 +97,7 @@ class S3Site:
         return self.request(method, wsgi_of(path), urlencode(query), headers, body)
 
     def bucket(self):
-        """The name of a new one."""
+        """Creates a bucket and returns its name."""
         name = f"bucket-{next(_numbers)}"
         assert self("PUT", name).status == 200
         return name

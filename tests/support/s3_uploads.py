@@ -1,4 +1,4 @@
-"""Multipart uploads to an S3Site, and what lies behind a bucket for them."""
+"""Multipart uploads to an S3Site, and access to the hidden container that stores a bucket's parts."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _MAY_SEE = {"x-backend-allow-reserved-names": "true"}
 
 
 def wanted(parts):
-    """The document of CompleteMultipartUpload. parts: number to ETag."""
+    """Returns a CompleteMultipartUpload document. parts: ETags by part number."""
     listed = "".join(
         f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>" for number, etag in parts.items()
     )
@@ -22,7 +22,7 @@ def wanted(parts):
 
 
 class Upload:
-    """One that has begun. parts: number to ETag of what was put."""
+    """A started upload. parts: The ETags of the uploaded parts, by number."""
 
     def __init__(self, s3, bucket, key="k", headers=()):
         self.s3 = s3
@@ -47,19 +47,19 @@ class Upload:
 
 
 def behind(s3, bucket):
-    """Names of what lies behind a bucket."""
+    """Returns the object names in a bucket's hidden container."""
     answer = s3.swift.get(f"{ACCOUNT}/{hidden_container(bucket)}", _MAY_SEE, query="format=json")
     return [row["name"] for row in json.loads(answer.body)] if answer.status == 200 else []
 
 
 def have_listing_lag(s3, bucket):
-    """From now on the listing of what lies behind a bucket shows what it shows now."""
+    """Freezes the listing of a bucket's hidden container in its current state."""
     path = f"{ACCOUNT}/{hidden_container(bucket)}"
     have_listed(s3, bucket, json.loads(s3.swift.get(path, _MAY_SEE, query="format=json").body))
 
 
 def have_listed(s3, bucket, rows):
-    """From now on the listing of what lies behind a bucket shows these rows, whatever is there."""
+    """Makes the listing of a bucket's hidden container return these rows, whatever it contains."""
     path = f"{ACCOUNT}/{hidden_container(bucket)}"
 
     def listing(environ):
@@ -73,5 +73,5 @@ def have_listed(s3, bucket, rows):
 
 
 def to_go(s3, bucket):
-    """Names of what the expirer is to delete behind a bucket."""
+    """Returns the names in a bucket's hidden container that are queued for the expirer."""
     return [name for container, name in s3.deleted_later if container == hidden_container(bucket)]

@@ -1,4 +1,4 @@
-"""A proxy that is told what to answer, in native threads: for tests of clients (objstore/client)."""
+"""A fake proxy with scripted responses that runs in native threads, for tests of objstore/client."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 @dataclass
 class Answer:
-    """cut: close the connection behind so many bytes of the body; None: send all of it."""
+    """A scripted response. cut: Close the connection after this many body bytes; None sends the whole body."""
 
     status: int = 201
     body: bytes = b""
@@ -19,10 +19,12 @@ class Answer:
 
 
 class ScriptedSwift:
-    """Answers from `script`, the last one again and again; an entry may be a function of the request.
+    """Responds with the entries of `script` and repeats the last. An entry may be a function of the request.
 
-    requests: (method, target, token); bodies and sent (headers, names lower case) beside them. certificate: a PEM file
-    with its key, for TLS."""
+    requests: The (method, target, token) of each request.
+    bodies, sent: The body of each request, and its headers with lower-case names.
+    certificate: A PEM file with a certificate and its key, to serve TLS.
+    """
 
     def __init__(self, certificate=None):
         self._scheme = "https" if certificate else "http"
@@ -66,7 +68,7 @@ class ScriptedSwift:
 
         class Server(ThreadingHTTPServer):
             def handle_error(self, request, client_address):
-                """A client that hangs up is no reason for a traceback."""
+                """Suppresses the traceback when a client disconnects."""
 
         self.server = Server(("127.0.0.1", 0), Handler)
         self.server.daemon_threads = True

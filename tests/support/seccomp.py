@@ -1,8 +1,9 @@
-"""Filters of system calls for this process and all that it starts, made with libseccomp as systemd makes its own.
+"""System call filters for this process and its descendants, built with libseccomp as systemd builds its own.
 
     Filter(ALLOW).rule(error(errno.EPERM), "setns").load()
 
-Every filter that was loaded is asked, and a refusal of any counts. Nothing takes a filter away again.
+Every loaded filter is evaluated, and any of them can deny a call. A filter cannot be removed.
+
 Source: seccomp_rule_add(3), seccomp_load(3).
 """
 
@@ -22,7 +23,7 @@ NOT_EQUAL, EQUAL, AT_LEAST, MASKED_EQUAL = 1, 4, 5, 7
 
 @dataclass(frozen=True, slots=True)
 class Argument:
-    """A condition on an argument of a call, counted from 0. With MASKED_EQUAL `mask` says which bits are compared."""
+    """A condition on a call's argument, counted from 0. With MASKED_EQUAL, `mask` selects the bits to compare."""
 
     index: int
     comparison: int
@@ -44,7 +45,7 @@ def error(code: int) -> int:
 
 
 class Filter:
-    """default: the action for every call that no rule is about."""
+    """A filter. default: The action for calls that match no rule."""
 
     def __init__(self, default: int) -> None:
         self._library = library()
@@ -52,7 +53,7 @@ class Filter:
         assert self._context, "seccomp_init"
 
     def rule(self, action: int, call: str, *conditions: Argument) -> Filter:
-        """All conditions must hold. A call that this architecture does not have is left out."""
+        """Adds a rule whose conditions must all hold. Calls that this architecture lacks are skipped."""
         number = self._library.seccomp_syscall_resolve_name(call.encode())
         if number >= 0:
             wanted = (_Comparison * len(conditions))(*map(_Comparison, conditions))
@@ -70,7 +71,7 @@ class Filter:
 
 
 def library() -> ctypes.CDLL:
-    """Installed when it is missing. Raises ToolsMissing."""
+    """Returns libseccomp, and installs it if it is missing. Raises ToolsMissing."""
     try:
         found = ctypes.CDLL(_LIBRARY)
     except OSError:

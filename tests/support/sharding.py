@@ -44,13 +44,13 @@ class Sharding:
         return self.brokers(path)[replica].rows(Selection(10_000, allow_reserved=True), 0)
 
     def enable(self, replicas=ALL):
-        """swift-manage-shard-ranges has found the ranges."""
+        """Reaches the state after swift-manage-shard-ranges has found the ranges."""
         self.set_state([self.own._replace(epoch=self.epoch)], ShardState.SHARDING, replicas)
         self.set_state(self.shards, ShardState.FOUND, replicas)
         return self
 
     def begin(self, replicas=ALL):
-        """The shards exist and are empty, and these replicas have a fresh database beside the retiring one."""
+        """Creates the empty shards, and gives these replicas a fresh database next to the retiring one."""
         self.enable(replicas)
         now = self.databases.clock.now()
         root = meta.with_timestamp([("X-Container-Sysmeta-Shard-Quoted-Root", self.root.path)], now)
@@ -70,7 +70,7 @@ class Sharding:
         return self
 
     def cleave(self, count=None, replicas=ALL):
-        """The first shards have the rows of these replicas."""
+        """Copies the rows of these replicas to the first `count` shards."""
         for shard in self.shards[:count]:
             rows = [row for replica in replicas for row in self.rows(self.path, replica) if shard.covers(row.name)]
             for broker in self.brokers(shard.name):
@@ -79,7 +79,7 @@ class Sharding:
         return self
 
     def finish(self, replicas=ALL, *, tells_root=True):
-        """These replicas have only the fresh database."""
+        """Completes the sharding, which leaves these replicas with only the fresh database."""
         self.cleave(None, replicas)
         own = self.own._replace(epoch=self.epoch, deleted=int(self.root is not self), timestamp=self._now())
         changed = self.set_state([own], ShardState.SHARDED, replicas) + self.set_state(

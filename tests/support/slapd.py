@@ -1,4 +1,4 @@
-"""OpenLDAP's slapd from Debian's package, over a database of a test's own, with TLS."""
+"""OpenLDAP's slapd from the Debian package, with TLS and a private database for one test."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class Slapd:
         urls = f"ldap://127.0.0.1:{self.port}/ ldaps://127.0.0.1:{self.secure_port}/"
         program = programs({"slapd": "slapd"})["slapd"]
         self.process = subprocess.Popen(
-            # -d: it stays in the foreground.
+            # -d keeps slapd in the foreground.
             [program, "-h", urls, "-f", str(self.here / "slapd.conf"), "-d", "0"],
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -79,7 +79,7 @@ def _is_open(port: int) -> bool:
 
 @contextmanager
 def running_slapd(here: Path, ldif: str, ca_file: str, certificate: str) -> Iterator[Slapd]:
-    """Raises ToolsMissing. ldif: what it holds. certificate: PEM with its key."""
+    """Runs slapd with the entries of `ldif`. certificate: A PEM file that includes the key. Raises ToolsMissing."""
     slapadd = programs({"slapd": "slapd", "slapadd": "slapd"})["slapadd"]
     (here / "db").mkdir()
     facts = {"here": here, "ca_file": ca_file, "certificate": certificate}

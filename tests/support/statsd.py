@@ -1,4 +1,4 @@
-"""A StatsD server for tests: a UDP socket that keeps what it hears."""
+"""A StatsD server for tests: a UDP socket from which a test reads the metrics."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ PATIENCE_S = 30.0
 
 
 class StatsdServer:
-    """port: where it hears. A datagram is one event, a line per metric."""
+    """A listener on `port`. Each datagram is one event, with one line per metric."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -19,12 +19,12 @@ class StatsdServer:
         self.port: int = self._socket.getsockname()[1]
 
     def event(self) -> dict[str, str]:
-        """The next datagram: name → value|unit."""
+        """Returns the next datagram as name → value|unit."""
         lines = self._socket.recv(65536).decode().split("\n")
         return dict(line.split(":", 1) for line in lines)
 
     def until(self, wanted: str) -> str:
-        """The value of a metric, whatever comes before it."""
+        """Returns the next value of a metric, and skips earlier events."""
         while True:
             found = self.event()
             if wanted in found:

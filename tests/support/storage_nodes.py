@@ -5,8 +5,8 @@
         proxy.put("/v1/AUTH_a/c/o", body=b"x")
         nodes.stop(0)
 
-Every node has its own device and three servers; everything runs in one hub, so nothing is forked and nothing sleeps.
-The proxy is called in process, without filters: answers carry what the gatekeeper would hide.
+Every node has its own drive and three servers. Everything runs in one hub, so nothing is forked and nothing sleeps. The
+proxy is called in process without filters, so responses include the headers that the gatekeeper would remove.
 """
 
 from __future__ import annotations
@@ -56,14 +56,16 @@ class _Service:
 
 
 PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeout": "10", "conn_timeout": "10"}
-"""Of a proxy whose nodes are slow because the machine is busy: nobody is taken for silent. Tests of silence say
-less."""
+"""Long proxy timeouts, so that no node counts as unresponsive on a busy machine. Tests of timeouts use shorter ones."""
 
 
 class StorageNodes:
     def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", **proxy_settings):
-        """row_timeout: seconds that a server waits for the row it sends to a container or account. On a busy machine a
-        late one would be left to an updater, which nobody runs here."""
+        """Stores the options.
+
+        row_timeout: Seconds that a server waits for its container or account update. It is long because a late update
+        would be left to an updater, and none runs here.
+        """
         self.directory = directory
         self.row_timeout = row_timeout
         self.node_count = nodes
@@ -73,9 +75,9 @@ class StorageNodes:
         self._stack = ExitStack()
         self.seen = []
         self.unknown_methods = set()
-        """What servers answer 405, as those of other releases do."""
+        """Methods that the servers reject with 405, as servers of other releases do."""
         self.refuses = lambda kind, node, environ: False
-        """What servers answer 503."""
+        """Selects the requests that the servers reject with 503."""
 
     def __enter__(self):
         consistency = self.proxy_settings.get("consistency", "available")
@@ -130,10 +132,10 @@ class StorageNodes:
                 app = self._recorded(kind, node, factory({"swift_dir": str(self.directory)}, **conf))
                 service.server = Server(service.listener, app, logger=logging.getLogger("test"))
                 service.task = green.spawn(service.server.serve)
-        green.sleep(0)  # Until they serve: one that is stopped before would close the listener.
+        green.sleep(0)  # Let the servers start. One that is stopped earlier would close its listener.
 
     def replace(self, node, kind, app):
-        """Have another application answer in place of a server."""
+        """Replaces a server with another application."""
         self.stop(node, (kind,))
         service = self._services[node, kind]
         service.server = Server(service.listener, app, logger=logging.getLogger("test"))
@@ -144,7 +146,7 @@ class StorageNodes:
         return self._services[node, kind].server
 
     def stop(self, node, kinds=tuple(KINDS)):
-        """Stop serving; connections that come meanwhile wait unanswered, as with a frozen process."""
+        """Stops serving. New connections wait without a response, as with a frozen process."""
         for kind in kinds:
             service = self._services[node, kind]
             if service.server is not None:
@@ -153,7 +155,7 @@ class StorageNodes:
                 service.server = service.task = None
 
     def cut(self, node, kind, *, restart=False):
-        """Close the server's connections in the middle of whatever they carry, as a killed process does."""
+        """Closes the server's connections in the middle of their requests, as when the process is killed."""
         service = self._services[node, kind]
         server = service.server
         self.stop(node, (kind,))
@@ -164,12 +166,12 @@ class StorageNodes:
             service.listener.listen(0)
 
     def lose_objects(self, node):
-        """Have the node's objects vanish, as a quarantine does."""
+        """Moves the node's objects away, as a quarantine does."""
         root = self.device_root(node) / f"sd{node}"
         (root / "objects").rename(root / "lost")
 
     def unplug(self, node):
-        """Take the device away: every request for it answers 507."""
+        """Removes the node's drive, so that every request for it gets 507."""
         (self.device_root(node) / f"sd{node}").rename(self.device_root(node) / "unplugged")
 
     def _recorded(self, kind, node, app):
@@ -192,11 +194,11 @@ class StorageNodes:
 
 STRONG = {"consistency": "strong", "post_quorum_timeout": "0.1", "lend_timeout": "0.2", "concurrency_timeout": "0.2"}
 STRONG |= {"node_timeout": "3"}
-"""Of a proxy whose reads see every acknowledged write, and whose nodes may be away."""
+"""Settings of a strongly consistent proxy whose nodes may be down."""
 
 
 class Away:
-    """What a node has of a kind, afterwards, is as it was before: it has missed what came meanwhile."""
+    """Restores a node's data of one kind after a block, as if the node had missed all writes within it."""
 
     def __init__(self, nodes, number, kind="objects"):
         self._objects = nodes.device_root(number) / f"sd{number}" / kind
@@ -207,7 +209,7 @@ class Away:
             eventually(self._is_copied, "its files are copied")
 
     def _is_copied(self):
-        """A server's threads may still be at work behind their answers: files come and go."""
+        """Tries to copy the data. Server threads may still be creating and removing files after their responses."""
         shutil.rmtree(self._kept, ignore_errors=True)
         try:
             shutil.copytree(self._objects, self._kept)
@@ -225,7 +227,7 @@ class Away:
 
 
 def eventually(condition, what, patience_s=20.0):
-    """Let others run until condition() holds; AssertionError after patience_s."""
+    """Yields to other green threads until condition() holds. Raises AssertionError after patience_s."""
     deadline_s = green.monotonic() + patience_s
     while not condition():
         assert green.monotonic() < deadline_s, f"not within {patience_s:g} s: {what}"
@@ -261,11 +263,11 @@ class ProxyClient:
             response.close()
 
     def open(self, method, path, headers=()):
-        """A response whose body is the caller's to read and close."""
+        """Returns a response whose body the caller must read and close."""
         return call(self.app, make_environ(method, path, "", headers))
 
     def new_container(self, headers=()):
-        """The path of a container that no other test knows."""
+        """Creates a container with a unique name and returns its path."""
         path = f"/v1/AUTH_a/c{next(_numbers)}"
         assert self.put(path, headers).status == 201
         return path

@@ -1,8 +1,8 @@
 """A supervised program for the tests of runtime/process/supervisor.py: python -m tests.support.supervised DIR
 
-Two web workers on one socket and a node n1 of one process. Each writes its pid where the test can see it: it answers a
-connection with "<role> <node> <index> <pid> <text of DIR/setting>". DIR/broken makes plan() refuse; DIR/die makes
-workers exit at start.
+It has two web workers on one socket, and a node n1 with one process. Each process responds to a connection with "<role>
+<node> <index> <pid> <text of DIR/setting>". If DIR/broken exists, plan() fails. If DIR/die exists, workers exit at
+start.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Two sides of container sync over real storage servers in this process; the way between them can be made to lie.
+"""Both sides of container sync over real in-process storage servers, with fault injection on the link between them.
 
     with StorageNodes(tmp_path) as nodes:
         world = SyncWorld(nodes)
@@ -7,8 +7,8 @@
         world.there.get(f"{world.far}/o")
         world.close()
 
-Both containers lie on the same servers; the far side is asked through the filters of a proxy of its own, behind an auth
-filter that lets nobody in. write_realms() comes before the servers start. Several worlds may follow one another.
+Both containers are on the same servers. The remote side has its own proxy and filters, behind an auth filter that
+denies everything. Call write_realms() before the servers start. Several worlds may be used in sequence.
 """
 
 from __future__ import annotations
@@ -72,8 +72,11 @@ class _Answer:
 
 
 class Way:
-    """What stands in for http.outgoing.Outgoing. lie(method, path): an exception to raise, a status to answer with, or
-    None. seen: (method, path)."""
+    """A fake of the sync daemon's HTTP client.
+
+    lie(method, path): Returns an exception to raise, a status to respond with, or None.
+    seen: The (method, path) of each request.
+    """
 
     def __init__(self, app):
         self._app = app
@@ -101,7 +104,7 @@ class Way:
         return _Answer(call(page(lie) if lie else self._app, environ))
 
     def asked(self):
-        """How often each method was used since the last time."""
+        """Returns how often each method was used since the previous call."""
         found = Counter(method for method, _ in self.seen)
         self.seen = []
         return dict(found)
@@ -116,7 +119,7 @@ def _denying(app):
 
 
 class SyncWorld:
-    """target: where the container here is synced to; far: that one's name. name: of the container here."""
+    """A synced pair. name: The local container's name. target: Its sync target. far: The remote container."""
 
     def __init__(self, nodes, root="//realm/two", key="secret", **filter_options):
         number = next(_numbers)
@@ -144,7 +147,7 @@ class SyncWorld:
         return proxy.at_the_edge(app)
 
     def know(self, text):
-        """Have the daemons (not the other side, nor the servers) know these realms alone."""
+        """Replaces the realms of the daemons. The remote side and the servers keep theirs."""
         file = self.nodes.directory / "known.conf"
         file.write_text(text)
         self._realms = load_realms(file)
@@ -178,11 +181,11 @@ class SyncWorld:
         )
 
     def restart(self):
-        """New processes: they know nothing but what is on disk."""
+        """Replaces the daemons with new ones, which have only the state on disk."""
         self.daemons = [self.daemon(node) for node in range(self.nodes.node_count)]
 
     def passes(self, count=1, nodes=None):
-        """What all daemons counted together, in so many passes of each."""
+        """Runs `count` passes of each daemon and returns the summed counts."""
         total = Counter()
         for _ in range(count):
             for daemon in self.daemons if nodes is None else [self.daemons[node] for node in nodes]:
@@ -192,11 +195,11 @@ class SyncWorld:
         return dict(total)
 
     def primaries(self):
-        """The nodes that have the container."""
+        """Returns the nodes that have the container."""
         return [node for node, daemon in enumerate(self.daemons) if any(daemon.jobs(EVERYTHING))]
 
     def points(self):
-        """(tried, done, last row) of every primary's database."""
+        """Returns (tried, done, last row) for the database of every primary."""
         found = []
         for daemon in self.daemons:
             for job in daemon.jobs(EVERYTHING):
@@ -211,7 +214,7 @@ class SyncWorld:
         return found
 
     def close(self):
-        """Sync these containers no longer."""
+        """Stops syncing these containers."""
         for path in (self.near, self.far):
             answer = self.here.post(path, {"X-Remove-Container-Sync-To": "x", "X-Remove-Container-Sync-Key": "x"})
             assert answer.status == 204

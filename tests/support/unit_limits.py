@@ -1,12 +1,14 @@
-"""Runs a command under the restrictions of a systemd unit, where no systemd runs:
+"""Runs a command under the restrictions of a systemd unit, without systemd:
 
     python -m tests.support.unit_limits UNIT COMMAND [ARGUMENT …]
 
-From the unit's text, as systemd.exec(5) has it: filters of system calls, capabilities, umask, limits, priorities, and a
-file system that is read-only but for ReadWritePaths=, StateDirectory= (an absolute path here), $TMPDIR, /dev, /proc and
-/sys. That one needs a mount namespace, which only root can make, and not in every container; elsewhere it is left out.
-The user stays who it is: without capabilities root is one like any other. A directive that is not known here is an
-error, so that no unit gets one that was never tried.
+The module applies the unit's directives as systemd.exec(5) describes them: system call filters, capabilities, umask,
+limits, priorities, and a file system that is read-only except for ReadWritePaths=, StateDirectory= (an absolute path
+here), $TMPDIR, /dev, /proc and /sys. The read-only file system needs a mount namespace, which only root can create, and
+not in every container. It is omitted where that fails.
+
+The user is not changed, because root without capabilities is an ordinary user. An unknown directive is an error, so
+that no unit gains a directive that was never tested.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ _ELSEWHERE = frozenset(
     TimeoutStopSec CacheDirectory ProtectHome PrivateTmp ProtectControlGroups
     """.split()
 )
-"""What a test does itself, or what hides or protects directories that no command of ours looks into."""
+"""Directives that the test applies itself, or that only protect directories which objstore never accesses."""
 _REFUSED = {
     "PrivateDevices": "@raw-io",
     "ProtectClock": "@clock",
@@ -44,15 +46,15 @@ _REFUSED = {
     "ProtectKernelModules": "@module",
     "ProtectKernelTunables": "_sysctl",
 }
-"""Calls that a directive refuses besides what it does to the file system."""
+"""The system calls that a directive denies, in addition to its effects on the file system."""
 _EPERM = error(errno.EPERM)
 _FAMILY_COUNT = 64
-"""More than there are."""
+"""An upper bound for the number of address families."""
 _NAMESPACES = (0x00000080, 0x00020000, 0x02000000, 0x04000000, 0x08000000, 0x10000000, 0x20000000, 0x40000000)
 _SPECIAL_BITS = (0o4000, 0o2000)
 _MODE_AT = {"chmod": 1, "fchmod": 1, "fchmodat": 2, "mkdir": 1, "mkdirat": 2, "mknod": 1, "mknodat": 2, "creat": 1}
 _FLAGS_AT = {"open": 1, "openat": 2}
-"""Their mode is the argument after the flags."""
+"""In these calls, the mode is the argument after the flags."""
 _ORDINARY_SCHEDULERS = (os.SCHED_OTHER, os.SCHED_BATCH, os.SCHED_IDLE)
 _CLONE_NEWNS, _MS_BIND, _MS_REC, _MS_PRIVATE = 0x00020000, 0x1000, 0x4000, 0x40000
 _AT_FDCWD, _AT_RECURSIVE, _MOUNT_ATTR_RDONLY = -100, 0x8000, 1
@@ -61,7 +63,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def service_settings(text: str) -> Settings:
-    """Of [Service]; the values of a key that stands there more than once are joined."""
+    """Returns the settings of [Service]. The values of a repeated key are joined."""
     section = text.partition("[Service]\n")[2].partition("\n[")[0]
     found: defaultdict[str, list[str]] = defaultdict(list)
     for line in section.splitlines():
@@ -72,7 +74,7 @@ def service_settings(text: str) -> Settings:
 
 
 def restrict(settings: Settings) -> None:
-    """This process, and all that it starts. The order counts: each step may need what the next one takes away."""
+    """Restricts this process and its descendants. The order matters, because a step may need what the next removes."""
     left = {key: value for key, value in settings.items() if key not in _ELSEWHERE}
     paths = f"{left.pop('ReadWritePaths', '')} {left.pop('StateDirectory', '')}".split()
     if left.pop("ProtectSystem", "") == "strict":
@@ -87,7 +89,7 @@ def restrict(settings: Settings) -> None:
         assert not refused, refused
     if left.pop("NoNewPrivileges", "") == "yes":
         _call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    # All are made before the first is loaded, and the list of what is allowed is the last: loading is not on it.
+    # Build all filters before loading any. The allowlist is loaded last, because it does not allow loading filters.
     filters = list(_filters(left))
     assert not left, f"{', '.join(left)}: tests/support/unit_limits.py does not know what that does"
     for each in filters:
@@ -95,7 +97,7 @@ def restrict(settings: Settings) -> None:
 
 
 def _make_read_only_but(writable: Sequence[str]) -> None:
-    """In a mount namespace of this process; nothing happens where it may not have one."""
+    """Makes the file system read-only in a new mount namespace. Does nothing if the namespace cannot be created."""
     try:
         _call("unshare", _CLONE_NEWNS)
     except PermissionError:
@@ -107,26 +109,26 @@ def _make_read_only_but(writable: Sequence[str]) -> None:
     _set_read_only(b"/", True)
     for path in (*there, b"/dev", b"/proc", b"/sys"):
         _set_read_only(path, False)
-    # The directory that it is in lies on the mount from before.
+    # The current directory is still on the old mount.
     os.chdir("/")
 
 
 def _set_read_only(path: bytes, is_read_only: bool) -> None:
-    """A mount, and those below it. Source: mount_setattr(2)."""
+    """Changes a mount and all mounts below it. Source: mount_setattr(2)."""
     attributes = (ctypes.c_uint64 * 4)(*((_MOUNT_ATTR_RDONLY, 0) if is_read_only else (0, _MOUNT_ATTR_RDONLY)))
     _call("mount_setattr", _AT_FDCWD, path, _AT_RECURSIVE, attributes, ctypes.c_size_t(ctypes.sizeof(attributes)))
 
 
 def _drop_capabilities() -> None:
-    """From the next exec on, which gives root what the bounding set has."""
-    # Who may not do this has none.
+    """Empties the bounding set. This takes effect at the next exec, which gives root the capabilities in that set."""
+    # A process that may not do this has no capabilities.
     with suppress(PermissionError):
         for number in range(int(Path("/proc/sys/kernel/cap_last_cap").read_text()) + 1):
             _call("prctl", _PR_CAPBSET_DROP, number, 0, 0, 0)
 
 
 def _limit_files(wanted: int) -> None:
-    """As far as this process may."""
+    """Sets the limit of open files, at most to the current hard limit."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(wanted, hard), min(wanted, hard)))
 
@@ -141,7 +143,7 @@ def _call(name: str, *arguments: object) -> None:
 
 
 def _filters(left: Settings) -> Iterator[Filter]:
-    """Takes out of `left` what they are made of."""
+    """Yields the filters, and removes their directives from `left`."""
     groups = _call_groups()
     for key, calls in _REFUSED.items():
         if left.pop(key, "") == "yes":
@@ -157,7 +159,7 @@ def _filters(left: Settings) -> Iterator[Filter]:
             yield made()
     if "RestrictAddressFamilies" in left:
         yield _only_families(left.pop("RestrictAddressFamilies").split())
-    # A new filter of libseccomp is for the native architecture, and kills who uses another.
+    # A new libseccomp filter is for the native architecture, and kills a process that uses another.
     assert left.pop("SystemCallArchitectures", "native") == "native"
     if "SystemCallFilter" in left:
         refusal = error(getattr(errno, left.pop("SystemCallErrorNumber")))
@@ -168,7 +170,7 @@ def _filters(left: Settings) -> Iterator[Filter]:
 
 
 def _call_groups() -> dict[str, list[str]]:
-    """@name → calls and other groups, as this machine's systemd has them."""
+    """Returns the calls and subgroups of each @group, as the installed systemd defines them."""
     found: dict[str, list[str]] = {}
     command = [programs({"systemd-analyze": "systemd"})["systemd-analyze"], "syscall-filter"]
     for line in subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines():
@@ -180,7 +182,7 @@ def _call_groups() -> dict[str, list[str]]:
 
 
 def _members(groups: dict[str, list[str]], names: str) -> set[str]:
-    """Calls, of a list of calls and groups."""
+    """Expands a list of calls and groups into calls."""
     found = set()
     for name in names.split():
         found |= _members(groups, " ".join(groups[name])) if name.startswith("@") else {name}
@@ -203,7 +205,7 @@ def _only_families(names: Sequence[str]) -> Filter:
 
 
 def _no_namespaces() -> Filter:
-    """clone3 has its flags in memory, where no filter sees them: the C library takes clone when there is no clone3."""
+    """Denies namespaces. A filter cannot see the flags of clone3, so it gets ENOSYS and libc falls back to clone."""
     made = Filter(ALLOW).rule(_EPERM, "setns").rule(error(errno.ENOSYS), "clone3")
     for flag in _NAMESPACES:
         for call in ("unshare", "clone"):
@@ -219,7 +221,7 @@ def _no_realtime() -> Filter:
 
 
 def _no_special_bits() -> Filter:
-    """No file or directory is made, or changed, to have setuid or setgid. openat2 has its mode in memory."""
+    """Denies setting setuid or setgid on any file or directory. A filter cannot see the mode of openat2."""
     made = Filter(ALLOW).rule(error(errno.ENOSYS), "openat2")
     for bit in _SPECIAL_BITS:
         for call, index in _MODE_AT.items():

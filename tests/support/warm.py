@@ -1,11 +1,11 @@
-"""Starts `objstore` commands in no time: a process that has imported the product is forked for each of them.
+"""Starts `objstore` commands quickly, by forking a process that has already imported the product.
 
-Importing takes half of what a small cluster needs to start, and the tests start more than a hundred. Below is what
-subprocess.Popen would give. What is tested with a command line of its own is started by one.
+Imports take half of the start-up time of a small cluster, and the tests start more than a hundred clusters. The
+interface resembles subprocess.Popen. Tests of a command line itself start a real one.
 
-    this process → server, which imports once → one process per command, which waits for it → the command
+    this process → server, which imports once → one watcher per command, which waits for it → the command
 
-Each ends with the one before it, however that one ends.
+Each process dies with its parent, however the parent ends.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _REQUEST_BYTES = 1 << 17
 
 
 class Command:
-    """One that runs, or has ended: as much of subprocess.Popen as tests ask for."""
+    """A running or finished command, with the part of the subprocess.Popen interface that tests use."""
 
     def __init__(self, watcher: socket.socket) -> None:
         self._watcher = watcher
@@ -56,7 +56,7 @@ class Command:
             except (BlockingIOError, TimeoutError):
                 raise subprocess.TimeoutExpired(f"pid {self.pid}", timeout or 0) from None
             self._watcher.close()
-            # Nothing is said where the watcher was killed; the command dies with it.
+            # A killed watcher reports nothing, and the command dies with it.
             self.returncode = int(said or -signal.SIGKILL)
         return self.returncode
 
@@ -69,7 +69,7 @@ class Command:
 
 
 def start(words: Sequence[object], output: int) -> Command:
-    """`objstore WORDS`, without input; what it writes goes to the file `output`."""
+    """Starts `objstore WORDS` without input, and with its output going to the descriptor `output`."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     request = {"words": [str(word) for word in words], "environ": dict(os.environ)}
     with theirs:
@@ -79,14 +79,14 @@ def start(words: Sequence[object], output: int) -> Command:
 
 @lru_cache(maxsize=1)
 def _server() -> socket.socket:
-    """What it listens to."""
+    """Returns the socket on which the fork server receives requests."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     with theirs:
         command = [sys.executable, "-m", "tests.support.warm", str(theirs.fileno())]
         started = subprocess.Popen(command, cwd=_ROOT, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()])
 
     def end() -> None:
-        """It would end by itself, as nobody asks any more; but what is left behind is reported (no_orphans.py)."""
+        """Kills the server. It would exit by itself later, but no_orphans.py would report it as left behind."""
         started.kill()
         started.wait()
         ours.close()
@@ -96,16 +96,16 @@ def _server() -> socket.socket:
 
 
 def _serve(requests: socket.socket) -> int:
-    """Returns in the processes of commands, with their exit codes, and in the server at the end."""
+    """Serves fork requests. Returns the exit code in each command's process, and in the server at the end."""
     importlib.import_module("objstore.cli.cluster.up")
     for group in (APP_GROUP, FILTER_GROUP, DAEMON_GROUP):
         for name in installed().names(group):
             installed().load(group, name)
-    # The place for titles is looked for once, and not found any more when the environment has changed.
+    # setproctitle locates the title's memory once, and cannot find it after the environment has changed.
     setproctitle("python -m tests.support.warm")
     gc.collect()
     gc.freeze()
-    # Ctrl-C is for the tests and for the commands.
+    # Ctrl-C is meant for the tests and the commands.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGCHLD, lambda number, frame: reap())
     server = os.getpid()
@@ -123,7 +123,7 @@ def _serve(requests: socket.socket) -> int:
 
 
 def _watch(asker: int, output: int) -> None:
-    """Returns in the process of the command alone."""
+    """Forks the command and waits for it. Returns only in the command's process."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     watcher = os.getpid()
     pid = current.fork()

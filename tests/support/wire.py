@@ -1,4 +1,4 @@
-"""Recorded conversations with account and container servers, replayed against one in this process."""
+"""Replays recorded conversations with account and container servers against a server in this process."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ VECTORS = Path(__file__).parents[1] / "vectors" / "wire"
 _OF_CONNECTION = {"Accept-Encoding", "Connection", "Date", "Expect", "Host", "Referer", "User-Agent", "X-Trans-Id"}
 HOP_BY_HOP = {"date", "connection"}
 VOLATILE = {"x-timestamp", "x-backend-timestamp", "content-length", "server"}
-"""Creation times of a database, and lengths of bodies we word ourselves."""
+"""Headers that may differ: the creation times of a database, and the lengths of bodies that objstore words
+differently."""
 
 
 def exchanges(name: str) -> list[dict[str, Any]]:
@@ -24,13 +25,13 @@ def exchanges(name: str) -> list[dict[str, Any]]:
 
 
 def headers_sent(name: str, operation: str) -> dict[str, str]:
-    """Those of a recorded request that are not about its connection."""
+    """Returns the headers of a recorded request, except those about its connection."""
     (found,) = [each for each in exchanges(name) if each["id"] == operation]
     return {name: value for name, value in found["request"]["headers"] if name not in _OF_CONNECTION}
 
 
 def wsgi_text(text: str) -> str:
-    """Header values stand in the files as text; on the wire they are its UTF-8."""
+    """Converts a header value from text in the files to a WSGI string of its UTF-8 bytes."""
     return text.encode().decode("latin-1")
 
 
@@ -47,8 +48,10 @@ def replay(app: BackendApp, exchange: dict[str, Any]) -> Answer:
 
 
 def differences(exchange: dict[str, Any], answer: Answer, better: Mapping[str, int] = {}) -> list[str]:
-    """What is not as recorded, save what differs from one run to the next. better: statuses, by the exchange's id, of
-    answers that are ours alone, where the recorded one is no example."""
+    """Returns the differences from the recording, ignoring values that change between runs.
+
+    better: The expected statuses, by exchange id, where objstore deliberately differs from the recording.
+    """
     if exchange["id"] in better:
         wanted_status = better[exchange["id"]]
         return [] if answer.status == wanted_status else [f"status {answer.status} instead of {wanted_status}"]
@@ -62,9 +65,9 @@ def differences(exchange: dict[str, Any], answer: Answer, better: Mapping[str, i
         if name in HOP_BY_HOP or name in VOLATILE or (name == "content-type" and (was_dropped or not expected["body"])):
             continue
         if name.startswith("x-objstore-"):
-            continue  # Said to proxies of ours; others pass it over.
+            continue  # Meant for objstore's proxies. Other proxies ignore it.
         if name == "allow" and answer.status == 405:
-            continue  # RFC 9110, section 15.5.6 asks for it; the recording lacks it.
+            continue  # RFC 9110, section 15.5.6 requires it, but the recording lacks it.
         if wanted.get(name) != answer.headers.get(name):
             found.append(f"{name}: {answer.headers.get(name)!r}, recorded {wanted.get(name)!r}")
     if not was_dropped and expected["body"] and expected["status"] < 300:

@@ -1,4 +1,4 @@
-"""A client of a WSGI app in this process: one request in, status, headers and body out."""
+"""An in-process WSGI client that sends one request and returns the status, headers and body."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def call(
     headers: Mapping[str, str] | Iterable[tuple[str, str]] = (),
     body: bytes = b"",
 ) -> Answer:
-    """target: as in a request line, percent-encoded. Headers: WSGI strings."""
+    """Calls an app. `target` is percent-encoded, as in a request line. Headers are WSGI strings."""
     path, _, query = target.partition("?")
     environ: dict[str, Any] = {
         "REQUEST_METHOD": method,
