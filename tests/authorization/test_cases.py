@@ -39,7 +39,7 @@ def allow(world, action, **more):
 
 
 def deny(world, action, **more):
-    """Everything else is allowed to everybody."""
+    """Sets a policy that denies one action and allows everything else to all clients."""
     world.set_policy(policy(world, {}, {"Effect": "Deny", "Action": action, **more}))
 
 

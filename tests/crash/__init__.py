@@ -1,1 +1,1 @@
-"""Crash points: every operation that must survive a power cut, cut off between any two of its effects."""
+"""Crash-point tests. Every operation that must survive a power cut is interrupted between each pair of its effects."""

@@ -1,4 +1,4 @@
-"""Running an operation up to every effect, and looking at every legal state that a power cut leaves then."""
+"""Runs an operation up to each of its effects, and inspects every legal state that a power cut could leave there."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from tests.support.durability import Shadow
 from tests.support.recording_fs import PowerCut, RecordingFs
 
 STATES_AT_MOST = 32
-"""Of one crash point. With more, all decisions alike come first (nothing, everything), then the others in order."""
+"""The limit per crash point. The extremes (no effect survives, all survive) come first, then the others in order."""
 EFFECTS_AT_MOST = 80
 
 
 class CrashingFs(RecordingFs):
-    """Tells a shadow of every sync. What RecordingFs does not count is an effect here, too."""
+    """Reports every sync to a Shadow, and also counts the effects that RecordingFs does not."""
 
     def __init__(self, shadow: Shadow, stop_after: int | None = None) -> None:
         super().__init__(stop_after)
@@ -51,7 +51,7 @@ class CrashingFs(RecordingFs):
 
 
 class Script:
-    """Choices one after the other: `script` first, then no. asked: how many there were."""
+    """Scripted choices: the values of `script`, then `otherwise`. asked: The number of choices made."""
 
     def __init__(self, script: tuple[bool, ...], *, otherwise: bool = False) -> None:
         self._script = script
@@ -68,11 +68,13 @@ class Script:
 
 @dataclass(frozen=True)
 class Operation:
-    """prepare(place): what is there before, made durable by the suite. change(place, fs): the operation, through fs.
-    look(place): what a process that starts afterwards finds; it may mend what it likes. place: an empty directory.
+    """An operation under test. `place` is a directory that starts empty.
 
-    fits(found, old, new, is_done): whether that is legal; is_done: the operation came to its end. As a rule: the new
-    state then, and before that the old or the new one.
+    prepare(place): Creates the initial state, which the suite makes durable.
+    change(place, fs): Performs the operation through fs.
+    look(place): Returns the state that a new process finds. It may perform any recovery.
+    fits(found, old, new, is_done): Returns whether that state is legal. is_done means that the operation completed. By
+    default the state must then be the new one, and before that the old or the new one.
     """
 
     change: Callable[[Path, Fs], object]
@@ -85,7 +87,7 @@ class Operation:
 
 @dataclass(frozen=True)
 class Found:
-    """after: effects before the power cut. state: what look() said."""
+    """The outcome of one power cut. after: The number of effects before it. state: The result of look()."""
 
     after: int
     state: object
@@ -93,7 +95,7 @@ class Found:
 
 
 def every_power_cut(operation: Operation, folder: Path) -> Iterator[Found]:
-    """What is found after a power cut at every point of an operation, in every state it may leave."""
+    """Yields every state that a power cut can leave, at every point of an operation."""
     for after in range(EFFECTS_AT_MOST):
         place = folder / f"{after}"
         place.mkdir()
@@ -115,7 +117,7 @@ def every_power_cut(operation: Operation, folder: Path) -> Iterator[Found]:
 
 
 def before_and_after(operation: Operation, folder: Path) -> tuple[object, object]:
-    """What look() says of the old and of the new state."""
+    """Returns the results of look() for the old and the new state."""
     old, new = folder / "old", folder / "new"
     for place in (old, new):
         place.mkdir()
@@ -133,7 +135,7 @@ def _run(operation: Operation, place: Path, fs: Fs) -> bool:
 
 
 def _states(shadow: Shadow, place: Path) -> Iterator[Path]:
-    """Directories with what a power cut may leave, each once."""
+    """Yields one directory for each state that a power cut can leave."""
     scripts = [Script(()), Script((), otherwise=True)]
     for number, script in enumerate(scripts):
         target = place.with_name(f"{place.name}-{number}")

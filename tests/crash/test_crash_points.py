@@ -1,7 +1,7 @@
-"""Acknowledged means readable and whole; what was not acknowledged is old or new, never torn.
+"""After a power cut, acknowledged data is readable and intact. Unacknowledged data is old or new, but never torn.
 
-One list of operations. Each is run up to every one of its effects, and for each of those points every state is built
-that the disk may be in after a power cut (tests/support/durability.py); then a new process looks.
+Each operation in the list is run up to each of its effects. At each such point, the test builds every state that the
+drive can have after a power cut (tests/support/durability.py), and inspects it as a new process would.
 """
 
 from pathlib import Path
@@ -59,7 +59,7 @@ def engine_at(place, fs=None, now=NEW + 10):
 
 
 def stored(place):
-    """(body, headers) of the object, or None; and whether the partition's digests are those of what lies there."""
+    """Returns the object's (body, headers) or None, and whether the partition's hashes match its files."""
     engine = engine_at(place)
     found = engine.open(ADDRESS)
     state = None
@@ -72,7 +72,7 @@ def stored(place):
 
 
 def hashed(*puts):
-    """Objects, whose partition was hashed: the next change has to be listed."""
+    """Prepares objects in a hashed partition, so that the next change must invalidate a hash."""
 
     def prepare(place):
         engine = engine_at(place)
@@ -100,7 +100,7 @@ def removed_handoff(place, fs):
 
 
 def set_aside(place):
-    """Where the object's directory lies; in one place, whole."""
+    """Lists the object's directory in its normal and its quarantine location. It must be complete in exactly one."""
     places = [directory_of(place, ADDRESS), place / "sda" / "quarantined" / "objects" / ADDRESS.hash_hex]
     return [[path.name for path in each.iterdir()] if each.is_dir() else None for each in places]
 
@@ -147,7 +147,7 @@ OBJECTS = {
         hashed((b"old", OLD, {})),
     ),
     "quarantine": Operation(changed(lambda engine: engine.quarantine(ADDRESS)), set_aside, hashed((b"old", OLD, {}))),
-    # Every primary has confirmed what goes: it may come back, without its POST even, and is confirmed again.
+    # All primaries have confirmed the data. It may reappear, even without its POST, and is then confirmed again.
     "handoff removal": Operation(
         removed_handoff,
         stored,
@@ -183,7 +183,7 @@ def made(*names):
 
 
 def arrived(*names):
-    """A copy that a peer brought into the device's tmp/."""
+    """Prepares a copy that a peer has sent to the drive's tmp/."""
 
     def prepare(place):
         source = place / "source"
@@ -208,7 +208,7 @@ def copy_of(place):
 
 
 def names_in(place):
-    """Names of the container's rows; None without a database."""
+    """Returns the names of the container's rows, or None if there is no database."""
     broker = broker_at(place)
     if not broker.exists:
         return None
@@ -221,7 +221,7 @@ def names_in(place):
 
 
 def installed(place):
-    """As names_in(). Where it is not there, the next complete_rsync finds the file, and finishes."""
+    """Like names_in(). If the database is missing, the next complete_rsync must find the file and install it."""
     found = names_in(place)
     if found is None:
         assert install(broker_at(place).database, copy_of(place), None)
@@ -235,7 +235,7 @@ def removed_database(place, fs):
 
 
 def with_a_newer_one(committed):
-    """Pending rows are in the database, and stand in the file still; another came after them."""
+    """Prepares a pending file with rows that are already in the database, followed by a new row."""
 
     def prepare(place):
         made("a", "b")(place)
@@ -281,7 +281,7 @@ DATABASES = {
         names_in,
         both(arrived("a", "theirs"), made("a", "ours")),
     ),
-    # The primaries have confirmed it: that it goes need not last.
+    # The primaries have confirmed the database, so its removal need not be durable.
     "handoff removal": Operation(
         removed_database, names_in, made("a"), fits=lambda found, old, new, is_done: found in (old, None)
     ),
@@ -314,7 +314,7 @@ def rings_in(place):
 
 
 def is_each_whole(found, old, new, is_done):
-    """Files are replaced one by one: each is old or new, and all are new in the end."""
+    """Files are replaced one at a time, so each must be old or new, and all must be new at the end."""
     return (
         found == new
         if is_done
@@ -323,7 +323,7 @@ def is_each_whole(found, old, new, is_done):
 
 
 def votes_at(place):
-    """Nothing is remembered elsewhere: what a power cut leaves is looked at in a copy."""
+    """Returns a store without an external record, because the state after a power cut is inspected in a copy."""
     return SyncStateStore(place, place / "nowhere", "objects", SimClock())
 
 
@@ -357,7 +357,7 @@ RINGS = {
     ),
 }
 
-# What the agents of a cluster keep
+# The state of a cluster's agents
 
 TOKEN = tokens.Token("00000001", "22" * 16, "33" * 32, "10.0.0.1:6199")
 
@@ -367,7 +367,7 @@ def holder_at(place, fs=None):
 
 
 def drained_once(place):
-    """A change with a further step: n1 is drained, and n2 after it."""
+    """Prepares a change that has a further step: n1 is drained, and then n2."""
     make_etc(place, ("object",), nodes=5, part_power=2)
     holder = holder_at(place)
     for number in (1, 2):
@@ -375,7 +375,7 @@ def drained_once(place):
 
 
 def held(place):
-    """What a holder that starts finds: version, what follows, and the table. Ring and builder are of a piece."""
+    """Returns the version, next step and table that a starting coordinator finds. Ring and builder must match."""
     holder = holder_at(place)
     holder.repair()
     manifest, foreign = holder.following(), holder.foreign()
@@ -458,11 +458,11 @@ def test_after_a_power_cut_anywhere_it_is_old_or_new_and_whole(tmp_path, operati
 
 @pytest.mark.parametrize("name", ["object: overwrite", "object: delete", "database: row", "ring: ring file"])
 def test_an_operation_that_does_not_sync_is_found_out(tmp_path, name, monkeypatch):
-    """The suite itself is tested: it must notice."""
+    """Tests the suite itself, which must detect a missing sync."""
     monkeypatch.setattr(Shadow, "file_synced", lambda *_: None)
     operation = OPERATIONS[name]
     old, new = before_and_after(operation, tmp_path)
-    with pytest.raises(Exception) as caught:  # What is torn may well not be readable.
+    with pytest.raises(Exception) as caught:  # Torn data may also be unreadable.
         for found in every_power_cut(operation, tmp_path):
             assert operation.fits(found.state, old, new, found.is_done), "torn"
     assert caught.value is not None

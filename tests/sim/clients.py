@@ -1,4 +1,4 @@
-"""Clients that read, write and delete a few names through the proxies, and judge every answer on the spot."""
+"""Clients that read, write and delete a few names through the proxies, and check every response immediately."""
 
 from __future__ import annotations
 
@@ -30,16 +30,17 @@ class Clients:
         self._world = world
         self._history = history
         self.containers = list(CONTAINERS)
-        """Those that stay, with objects in them."""
+        """Permanent containers, which hold objects."""
         self.churned = list(CHURNED)
-        """Containers without objects: those that are made and deleted, and others that faults have made."""
+        """Containers without objects: those that are created and deleted repeatedly, and those that faults have
+        created."""
         self._used: set[int] = set()
         self._count = 0
 
     # Requests
 
     def ask(self, proxy: Proxy, method: str, path: str, headers: Mapping[str, str], body: bytes = b"") -> Answer | None:
-        """The whole answer; None when there was none, or it broke off."""
+        """Returns the complete response, or None if it was missing or truncated."""
         self._count += 1
         number = self._count
         if not proxy.process.is_alive:
@@ -72,7 +73,7 @@ class Clients:
         return write
 
     def time_for(self, proxy: Proxy) -> Timestamp:
-        """Now, as the proxy's clock has it; no two writes have the same."""
+        """Returns the current time on the proxy's clock. Every write gets a unique timestamp."""
         stamp = Timestamp.from_seconds(EPOCH_S + HOST.now_s + proxy.skew_s)
         while stamp.ticks in self._used:
             stamp = Timestamp(stamp.ticks + 1)
@@ -82,10 +83,10 @@ class Clients:
     def any_proxy(self) -> Proxy:
         return HOST.random.choice(self._world.proxies)
 
-    # What clients do
+    # Client actions
 
     def prepare(self) -> None:
-        """Containers that stay."""
+        """Creates the permanent containers."""
         for name in CONTAINERS:
             self.put_container(name)
 
@@ -94,7 +95,7 @@ class Clients:
         return self.write(proxy, Write("PUT", f"{ACCOUNT}/{name}", self.time_for(proxy)), headers or {})
 
     def run(self, count: int) -> None:
-        """One client: so many requests, one after the other."""
+        """Runs one client, which sends `count` requests sequentially."""
         for _ in range(count):
             eventlet.sleep(HOST.random.choice((0.0, 0.05, 0.5, 2.0, 4.0)))
             HOST.random.choices(
@@ -142,12 +143,12 @@ class Clients:
         self.judge(path, self.ask(self.any_proxy(), HOST.random.choice(("GET", "GET", "HEAD")), path, {}))
 
     def get_again(self, path: str, count: int) -> None:
-        """So often that every replica has its turn."""
+        """Repeats a GET often enough to reach every replica."""
         for _ in range(count):
             self.judge(path, self.ask(self.any_proxy(), "GET", path, {}))
 
     def judge(self, path: str, found: Answer | None) -> None:
-        """Whatever is answered was put there, whole. (It may be old: that is for the end to judge.)"""
+        """Checks that a response is the complete body of some PUT. Staleness is checked only at the end."""
         if found is None or found.status != 200:
             return
         etag = found.headers.get("etag", "").strip('"')
@@ -161,7 +162,7 @@ class Clients:
 
 
 def content_of(path: str, stamp: Timestamp, size: int) -> bytes:
-    """Bytes that belong to one PUT alone."""
+    """Returns a body that is unique to one PUT."""
     mark = f"{path} {stamp.internal} ".encode()
     return (mark * (size // len(mark) + 1))[: max(size, 0)] if size >= len(mark) else mark[-size:] if size else b""
 
@@ -171,7 +172,7 @@ def _environ() -> dict[str, Any]:
 
 
 def _fate(write: Write) -> Fate:
-    """202 to a PUT: something newer is there, or so the servers said; nobody promises this one."""
+    """Classifies a write by its status. 202 for a PUT reports a newer version, so this write is not guaranteed."""
     status = write.status
     if status in (200, 201, 204) or (status == 202 and write.method in ("POST", "DELETE")):
         return Fate.ACKNOWLEDGED

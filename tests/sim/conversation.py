@@ -1,7 +1,7 @@
-"""What clients ask of a few names, and the record of what they are told. Pure but for its Site.
+"""Client workloads on a few names, and the history of their responses. Pure except for the Site.
 
-The same clients talk to a simulated cluster (reads.py) and to a real one (tests/soak/reads.py); judge.py says of both
-which answers cannot be. What each client asks follows from the seed alone and not from what else happens.
+The same clients run against a simulated cluster (reads.py) and a real one (tests/soak/reads.py). In both cases judge.py
+finds the impossible responses. Each client's requests depend only on the seed, not on other events.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from tests.sim.register import State
 from tests.sim.told import ACCOUNT, Condition, Operation, Verb
 
 STAYS, CHURNED = "c", "k"
-"""Containers: one that is there all the time, and one that clients make and delete."""
+"""A permanent container, and one that clients create and delete."""
 OBJECTS = (f"{STAYS}/o0", f"{STAYS}/o1", f"{STAYS}/o2", f"{CHURNED}/o")
 CLIENTS, _STEPS = 4, 9
 _PAUSES_S = (0.0, 0.0, 1.0, 5.0, 12.0)
@@ -34,7 +34,7 @@ _CREATES = Condition(is_none=True)
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """path: as in Operation. proxy: its number. is_listing: with what is in it."""
+    """One request. path: As in Operation. proxy: The proxy's number. is_listing: Whether to list the contents."""
 
     verb: Verb
     path: str
@@ -49,12 +49,12 @@ class Request:
 
 
 Script = Callable[[int, int], Iterator[tuple[float, list[Request]]]]
-"""What one client does, by seed and client: seconds that it waits, and requests that it sends one right after the
-other."""
+"""Generates one client's workload from the seed and its number: pauses in seconds, each followed by requests that are
+sent back to back."""
 
 
 def script(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
-    """Of the mix `reads`."""
+    """The workload of the mix `reads`."""
     chance = random.Random(f"client {client} of {seed}")
     for step in range(_STEPS):
         pause_s = chance.choice(_PAUSES_S) + chance.uniform(0, 0.05)
@@ -100,7 +100,7 @@ def _read(chance: random.Random, path: str, proxy: int) -> Request:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """headers: their names in lower case."""
+    """A response. Header names are in lower case."""
 
     status: int
     headers: Mapping[str, str]
@@ -108,7 +108,7 @@ class Answer:
 
 
 def churn(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
-    """Of the mix `churn`: one container that is made, used and deleted all the time."""
+    """The workload of the mix `churn`, in which one container is constantly created, used and deleted."""
     chance = random.Random(f"client {client} of {seed}")
     for step in range(_CHURNING_STEPS):
         here, there = chance.sample((0, 1), 2)
@@ -130,7 +130,7 @@ def churn(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
 
 
 def race(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
-    """Of the mix `race`: one object that everybody writes and reads all the time."""
+    """The workload of the mix `race`, in which all clients constantly write and read one object."""
     chance = random.Random(f"client {client} of {seed}")
     for step in range(_RACING_STEPS):
         here, there = chance.choices((0, 1), k=2)
@@ -150,23 +150,27 @@ def race(seed: int, client: int) -> Iterator[tuple[float, list[Request]]]:
 
 
 class Site(Protocol):
-    """A cluster with two proxies, 0 and 1, and the time there."""
+    """A cluster with two proxies, 0 and 1, and its clock."""
 
     def name(self, proxy: int) -> str: ...
 
     def ask(
         self, proxy: int, method: str, path: str, headers: Mapping[str, str], body: bytes, *, is_listing: bool
     ) -> Answer | None:
-        """The whole answer; None when there was none, or it broke off. path: below the account. is_listing: as JSON."""
+        """Returns the complete response, or None if it was missing or truncated.
+
+        path: The path below the account.
+        is_listing: Whether to request a JSON listing.
+        """
 
     def moment(self) -> float:
-        """Now, in seconds, but never the same twice: of a client's requests one follows the other."""
+        """Returns the time in seconds. It never repeats, so that a client's requests are strictly ordered."""
 
     def wait(self, seconds: float) -> None: ...
 
 
 class Conversation:
-    """Several clients, at once, at names that nobody else writes."""
+    """Several concurrent clients that work on names which nothing else writes."""
 
     def __init__(self, site: Site, seed: int, script: Script = script) -> None:
         self._site = site
@@ -177,11 +181,11 @@ class Conversation:
 
     @property
     def operations(self) -> list[Operation]:
-        """All that clients have asked, and what they were told."""
+        """All requests of the clients, with their responses."""
         return [self._told[number] for number in sorted(self._told)]
 
     def make_containers(self) -> None:
-        """Before all else. One of the proxies may be on a machine that is hurt all the time."""
+        """Creates the containers before the run. It retries, because one proxy may be on a node that keeps failing."""
         for name in (STAYS, CHURNED):
             for attempt in range(_ATTEMPTS):
                 if self._ask(Request(Verb.PUT, name, attempt % 2, f"{attempt} {name}")).is_done:
@@ -192,14 +196,15 @@ class Conversation:
                 raise RuntimeError(f"no container {name} after {_ATTEMPTS} attempts: {dict(told)}")
 
     def talk(self, client: int) -> None:
-        """All that one client does."""
+        """Runs the whole workload of one client."""
         for pause_s, requests in self._script(self._seed, client):
             self._site.wait(pause_s)
             for each in requests:
                 self._ask(self._swap(each) if each.is_swap else each)
 
     def _swap(self, request: Request) -> Request:
-        """At a moment when others do so, too: in place of what is there now, and of nothing else."""
+        """Waits for a moment at which other clients do the same, and returns a compare-and-swap of the current
+        version."""
         self._site.wait(-self._site.moment() % _MEET_EVERY_S)
         seen = self._ask(Request(Verb.HEAD, request.path, request.proxy)).found
         return replace(request, condition=Condition(frozenset({seen.content})) if seen else _CREATES)
@@ -240,7 +245,7 @@ class Conversation:
 
 
 def _heard(request: Request, answer: Answer) -> dict[str, object]:
-    """What of an answer is kept, as fields of Operation."""
+    """Returns the parts of a response that are recorded, as fields of Operation."""
     if not 200 <= answer.status < 300:
         return {}
     etag = answer.headers.get("etag", "").strip('"')

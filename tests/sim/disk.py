@@ -1,4 +1,4 @@
-"""The file system of simulated processes, over disks that lose what was not synced (tests/support/durability.py)."""
+"""The file system of simulated processes, on drives that lose unsynced data (tests/support/durability.py)."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from tests.support.durability import Shadow
 
 
 class SimFs(Fs):
-    """The file system of simulated processes: every effect takes a moment, may fail where the disk is failing, and
-    does not happen any more once its process was killed."""
+    """A file system whose operations take simulated time, can fail on a faulty drive, and stop once the process
+    dies."""
 
     shadow = Shadow()
     _holders: dict[int, tuple[Process, int]] = {}
-    """Who holds a file, by which descriptor; by inode number."""
+    """The process and descriptor that hold a lock on each file, by inode number."""
     named_ns: dict[str, int] = {}
-    """When a name in a directory was last given or taken away, or a file got its name; by path."""
+    """When each directory last gained or lost a name, and when each file got its name, by path."""
     syncs_are_real = True
-    """False: syncs promise and do nothing. A mutation of the tests."""
+    """A mutation sets this to False, so that syncs succeed without any effect."""
 
     def __init__(self) -> None:
         super().__init__(eventlet.sleep)
@@ -49,7 +49,7 @@ class SimFs(Fs):
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), path
 
     def hold(self, fd: int) -> bool:
-        """flock() would outlive a simulated process, whose descriptors stay open."""
+        """Emulates flock(), which would outlive a simulated process because its descriptors stay open."""
         inode, process = os.fstat(fd).st_ino, acting()
         assert process is not None, "nobody holds"
         holder, held = self._holders.get(inode, (process, fd))
@@ -59,7 +59,7 @@ class SimFs(Fs):
         return True
 
     def _effect(self, kind: str, cost_s: float = 0.0) -> None:
-        """Let others run now and then, as a disk does; and fail as one."""
+        """Sometimes yields to other threads and sometimes fails, as a real drive does."""
         process = acting()
         if process is None:
             return
@@ -74,7 +74,7 @@ class SimFs(Fs):
 
 
 def _inode(fd: int) -> int:
-    """0: it is closed."""
+    """Returns the inode number of a descriptor, or 0 if it is closed."""
     try:
         return os.fstat(fd).st_ino
     except OSError:

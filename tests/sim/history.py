@@ -1,12 +1,12 @@
-"""What clients asked, what they were told, and what may therefore be true: the rules that answers are judged by.
+"""The history of the clients' writes, and the rules that determine which states it allows.
 
-Every write has a time of its own, given by the client. An operation is
+Every write has a unique timestamp, which the client supplies. Its outcome is one of:
 
-    acknowledged  answered with success
-    refused       answered with a refusal that says nothing was done (4xx)
-    unknown       answered 5xx, broken off, or never: it may have happened, or may happen yet
+    acknowledged  the response was a success
+    refused       the response (4xx) states that nothing was done
+    unknown       the response was 5xx, truncated or missing, so the write may have taken effect or may do so later
 
-The newest acknowledged write counts, or a newer one of unknown fate: that one, once it is there, has legally won.
+The final state must be that of the newest acknowledged write, or of a newer write whose outcome is unknown.
 """
 
 from __future__ import annotations
@@ -25,8 +25,13 @@ class Fate(Enum):
 
 @dataclass
 class Write:
-    """content: of a PUT. tag: of a POST or PUT, kept as metadata. delete_at_s: wall seconds, 0: never. is_begun: the
-    request has left its client; until it is answered its fate is unknown."""
+    """One write.
+
+    content: The body of a PUT.
+    tag: The metadata value of a POST or PUT.
+    delete_at_s: The expiry in wall-clock seconds, or 0 for none.
+    is_begun: Whether the request has left its client. Its outcome is unknown until the response arrives.
+    """
 
     method: str
     path: str
@@ -52,16 +57,16 @@ class History:
         return [write for write in self.writes if write.path == path and (not methods or write.method in methods)]
 
     def possible(self, path: str) -> list[Write]:
-        """PUTs and DELETEs any of which may be the last word; none at all: it never was (also when one is returned
-        whose fate is unknown)."""
+        """Returns the PUTs and DELETEs that may be the newest. The name may also never have existed, if the result is
+        empty or has only writes of unknown outcome."""
         return _last_words(self.of(path, "PUT", "DELETE"))
 
     def possible_posts(self, path: str, after: Timestamp) -> list[Write]:
-        """POSTs any of which may be the last since a PUT."""
+        """Returns the POSTs that may be the newest since a PUT."""
         return _last_words([write for write in self.of(path, "POST") if write.timestamp > after])
 
     def is_sure(self, path: str, *methods: str) -> bool:
-        """Whether something of these was acknowledged."""
+        """Returns whether any write with one of these methods was acknowledged."""
         return any(write.fate is Fate.ACKNOWLEDGED for write in self.of(path, *methods))
 
 

@@ -1,13 +1,13 @@
-"""The machine a simulation runs on: time that moves only when everybody waits, one thread, chance by seed, processes.
+"""The simulated host: virtual time, a single thread, seeded randomness and processes.
 
-install() must run before anything of objstore is imported, in a process that does nothing else: it replaces the clock
-of the `time` module, eventlet's hub, the sources of chance, native threads and the file system of servers. What runs
-on it is objstore as it is.
+install() must run before any objstore module is imported, in a dedicated process. It replaces the clocks of the `time`
+module, eventlet's hub, the sources of randomness, native threads and the servers' file system. objstore itself runs
+unmodified.
 
-    time      seconds of the hub; a wait costs nothing. Wall time is EPOCH_S + seconds + the skew of the process
-    threads   a job of a ThreadPool is a green thread that starts a little later: one at a time, like everything here
-    chance    random, os.urandom and uuid4 draw from one generator; equal timers fire in the order they were set
-    process   who is running: green threads belong to the Process that spawned them, and end with it
+    time        advances only when all threads wait. Wall time is EPOCH_S + hub seconds + the process's clock skew
+    threads     a ThreadPool job is a green thread that starts slightly later, so only one runs at a time
+    randomness  random, os.urandom and uuid4 use one generator; equal timers fire in the order they were set
+    processes   each green thread belongs to the Process that spawned it, and ends with that process
 """
 
 from __future__ import annotations
@@ -40,21 +40,22 @@ with warnings.catch_warnings():
     from greenlet import GreenletExit, getcurrent, greenlet
 
 EPOCH_S = 1_600_000_000
-"""Before any real modification time, so that no file looks old."""
+"""Earlier than any real modification time, so that no file appears old."""
 SECONDS_AT_MOST = 200_000.0
-"""Of simulated time: far more than any run needs."""
+"""The limit of simulated time, which is far more than any run needs."""
 
 
 class Stuck(BaseException):
-    """Nobody will ever run again, or time ran out: a bug of what is simulated, or of the simulation."""
+    """All threads are blocked forever, or time ran out. This is a bug in objstore or in the simulation."""
 
 
 class Ended(BaseException):
-    """Raised at the next effect of a process that was killed. Nothing may catch it and clean up as if it lived on."""
+    """Raised at the next effect of a killed process. No handler may catch it and clean up as if the process were
+    alive."""
 
 
 class Process:
-    """One process of the simulated cluster. node: what it runs on, None for none."""
+    """One process of the simulated cluster. node: The node that it runs on, or None."""
 
     def __init__(self, name: str, node: Any = None, skew_s: float = 0.0) -> None:
         self.name = name
@@ -71,14 +72,16 @@ class Process:
         self._threads.append(weakref.ref(thread))
 
     def run(self, function: Callable[..., Any], *args: Any) -> Any:
-        """Call a function as this process does, in a green thread of its own; what it returns or raises. Raises Ended
-        when the process is killed meanwhile."""
+        """Calls a function in a new green thread of this process, and returns its result or raises its exception.
+
+        Raises Ended if the process is killed during the call.
+        """
         done = eventlet.event.Event()
 
         def work() -> None:
             try:
                 value = function(*args)
-            except BaseException as error:  # Carried to the caller, whatever it is.
+            except BaseException as error:  # Every exception is passed to the caller.
                 if self.is_alive:
                     done.send_exception(error)
             else:
@@ -98,7 +101,8 @@ class Process:
         return thread
 
     def kill(self) -> None:
-        """As kill -9: whatever it was about to do on disk is not done any more. Waits until its threads are gone."""
+        """Kills the process like SIGKILL, so that it has no further effect on disk, and waits for its threads to
+        end."""
         self.is_alive = False
         own = getcurrent()
         for each in self._threads:
@@ -116,12 +120,12 @@ class Process:
 def _throw(thread: Any) -> None:
     try:
         thread.throw(GreenletExit)
-    except BaseException:  # Whatever a killed process thinks of it.
+    except BaseException:  # Errors of a killed process are irrelevant.
         return
 
 
 class _Timer:
-    """A call that the hub is to make. process: on whose behalf. pending: it is neither made nor cancelled."""
+    """A scheduled call. process: Its owner. pending: Whether it has neither run nor been cancelled."""
 
     __slots__ = ("process", "function", "args", "pending")
 
@@ -136,8 +140,12 @@ class _Timer:
 
 
 class SimHub(epolls.Hub):
-    """eventlet's hub over simulated time, with timers and a loop of its own: a run has thousands of them, and
-    eventlet's would be a tenth of it. process: on whose behalf a callback of the hub runs."""
+    """An eventlet hub that runs on simulated time.
+
+    It has its own timers and loop, because a run has thousands of timers and eventlet's would take a tenth of its time.
+
+    process: The owner of the callback that the hub is running.
+    """
 
     def __init__(self, clock: Any = None) -> None:
         super().__init__(time.monotonic)
@@ -146,7 +154,7 @@ class SimHub(epolls.Hub):
         self._order = 0
 
     def schedule_plainly(self, seconds: float, function: Callable[..., Any], *args: Any) -> _Timer:
-        """On nobody's behalf."""
+        """Schedules a call that belongs to no process."""
         self._order += 1
         added = _Timer(None, function, args)
         heappush(self._heap, (HOST.now_s + seconds, self._order, added))
@@ -160,11 +168,11 @@ class SimHub(epolls.Hub):
         return added
 
     def run(self) -> None:
-        """Timers that are due, then what is ready; only when nothing is, time goes on to the next timer."""
+        """Runs due timers and then ready descriptors. Time advances to the next timer only if neither exists."""
         heap, poll = self._heap, self.poll.poll
         while True:
             now_s, last = HOST.now_s, self._order
-            while heap and heap[0][0] <= now_s and heap[0][1] <= last:  # Those that are set meanwhile: next turn.
+            while heap and heap[0][0] <= now_s and heap[0][1] <= last:  # New timers wait for the next round.
                 due = heappop(heap)[2]
                 if due.pending:
                     self._fire(due)
@@ -203,12 +211,12 @@ class SimHub(epolls.Hub):
         for listener in filter(None, listeners):
             try:
                 listener.cb(listener.fileno)
-            except Exception:  # As eventlet's hub does: it is printed, and the listener dropped.
+            except Exception:  # As in eventlet's hub, the error is printed and the listener is dropped.
                 self.squelch_exception(listener.fileno, sys.exc_info())
 
 
 class _Host:
-    """now_s: simulated monotonic seconds. random: all chance of a run comes from here."""
+    """now_s: Simulated monotonic time in seconds. random: The source of all randomness in a run."""
 
     hub: SimHub
 
@@ -219,7 +227,7 @@ class _Host:
         self.threads_latency_s = (0.0, 0.0, 0.0004, 0.003)
 
     def begin(self, seed: int) -> None:
-        """A fresh machine. Once per (forked) process."""
+        """Resets the host. Call it once in each forked process."""
         self.now_s = 1000.0
         self.random = _Random(seed)
         random.seed(self.random.getrandbits(64))
@@ -241,13 +249,13 @@ def where_everybody_waits() -> str:
 
 
 def out_of_time(_: int, frame: Any) -> None:
-    """A signal handler: the run takes too long, in real time."""
+    """A signal handler for a run that exceeds its limit of real time."""
     stack = "".join(traceback.format_stack(frame)[-12:])
     raise Stuck(f"too long at {HOST.now_s:.5f}: this loops, or does too much:\n{stack}")
 
 
 def current_process() -> Process | None:
-    """Whose turn it is."""
+    """Returns the process that is currently running."""
     thread = getcurrent()
     process = thread.__dict__.get("process")
     if process is not None:
@@ -257,7 +265,7 @@ def current_process() -> Process | None:
 
 
 def acting() -> Process | None:
-    """As current_process, for who is about to have an effect. Raises Ended when it was killed."""
+    """Like current_process, for code that is about to have an effect. Raises Ended if the process was killed."""
     process = current_process()
     if process is not None and not process.is_alive:
         raise Ended(process.name)
@@ -278,14 +286,14 @@ def _wall_s() -> float:
 
 
 class _SeededRandom(random.Random):
-    """Without a seed of its own: one drawn from the host."""
+    """A generator that takes its seed from the host unless one is given."""
 
     def __init__(self, seed: Any = None) -> None:
         super().__init__(HOST.random.getrandbits(64) if seed is None else seed)
 
 
 def install() -> None:
-    """Once, before objstore is imported."""
+    """Installs the simulation. Call it once, before objstore is imported."""
     assert not any(name.startswith("objstore") for name in sys.modules), "objstore has seen the real machine"
     time.monotonic = partial(getattr, HOST, "now_s")
     time.monotonic_ns = lambda: int(HOST.now_s * 1e9)
@@ -309,7 +317,7 @@ def install() -> None:
 
 
 def _install_unreported() -> None:
-    """Marks say by the simulated clock since when rows may be missing: names have to have its dates, too."""
+    """Intent markers record simulated times, so the change times of names must be simulated too."""
     from objstore.storage.outbox import intent_markers
 
     def boot_id() -> str:
@@ -343,7 +351,7 @@ def _install_threads() -> None:
         return job
 
     def start_holding(pool: Any, function: Callable[[], Any], hold_s: float) -> Any:
-        """Short work runs in the caller's green thread; the simulated disk has it wait for syncs."""
+        """Runs short work in the caller's green thread, which the simulated drive blocks during syncs."""
         job = green.ThreadJob(pool, function, ())
         job.run()
         if job.error is not None and not isinstance(job.error, Exception):
@@ -361,7 +369,7 @@ def _install_threads() -> None:
 
 
 def _install_sweeps() -> None:
-    """All processes share one reactor here: its sweep must outlive whoever happened to set it."""
+    """All processes share one reactor here, so its sweep must outlive the process that scheduled it."""
     from objstore.runtime.concurrency import watch
 
     def sweep_at(reactor: Any, deadline: float) -> None:
@@ -400,8 +408,8 @@ def _install_files() -> None:
 
 
 def _install_looks() -> None:
-    """Files have the real machine's modification times. A pass that remembers how databases stood is shown what is in
-    them instead, and when it first saw that."""
+    """Files have real modification times, so the change tracker gets a database's contents and first-seen time
+    instead."""
     from objstore.container.passes.update import change_tracker
 
     plain = change_tracker.file_signature
@@ -420,7 +428,8 @@ def _install_looks() -> None:
 
 
 def _install_stamps() -> None:
-    """For the same reason a stamp is made of what is below a directory. The real disk's count of files says nothing."""
+    """For the same reason, a change token is derived from a directory's contents. The real file count is
+    meaningless."""
     from objstore.core.change_tokens import TOKEN_BYTES
     from objstore.runtime.disk import change_tokens
 

@@ -1,9 +1,10 @@
-"""Which answers no order of events explains, and why. Pure: operations go in, violations come out.
+"""The linearizability checker, which finds and explains responses that no order of events allows. Pure.
 
-Each name is judged by itself (register.py), which is enough: linearizability is local. The first answer that nothing
-explains is a violation; it is then taken as not given, and the next is looked for. A listing, and whether a container
-may be deleted, is judged by one rule for each entry: it is as some write left it that was not surely followed by
-another before the request was sent.
+Each name is checked separately (register.py), which suffices because linearizability is a local property. The first
+response that no order explains is a violation. It is then treated as missing, and the search continues.
+
+Listings and container deletions are checked with one rule per entry: the entry must reflect a write that was not
+certainly superseded before the request was sent.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Violation:
-    """operations: the few that contradict each other, in their order; wrong: the one whose answer was the last."""
+    """operations: A small set of contradictory operations, in order. wrong: The one that completed last."""
 
     kind: Kind
     path: str
@@ -59,7 +60,7 @@ class Violation:
 
 
 def violations(operations: Iterable[Operation]) -> list[Violation]:
-    """All that these clients were told and that cannot be, by the time when it was told."""
+    """Returns all impossible responses, ordered by the time at which they arrived."""
     operations = list(operations)
     names = accesses(operations)
     found = [each for path in sorted(names) for each in _of_name(path, names[path])]
@@ -87,13 +88,14 @@ def _of_name(path: str, told: list[Access]) -> Iterator[Violation]:
 
 
 def _last_words(told: list[Access]) -> list[Access]:
-    """Without writes that another one there has followed: that they are all over says little."""
+    """Omits the writes that another write in the list has superseded, because they add little to a report."""
     newest = max((each.sent for each in told if each.effect), default=-NEVER)
     return [each for each in told if each.effect is None or each.answered > newest]
 
 
 def _authors(told: list[Access], looks: list[Access]) -> list[Access]:
-    """Who wrote what each of these found: its tag, or the content where it says no more. A DELETE leaves no tag."""
+    """Returns the writes that produced what these reads found, matched by tag or else by content. DELETEs have no
+    tag."""
     needs = [each.need for each in looks if each.need.contents and not each.need.is_other]
     found = []
     for need in dict.fromkeys(needs):
@@ -116,7 +118,8 @@ def _kind_of_container(wrong: Access, core: list[Access], authors: list[Access])
 
 
 def _kind(wrong: Access, others: list[Access], authors: list[Access]) -> Kind:
-    """authors: who wrote what was found. others: what contradicts it."""
+    """Classifies a violation. authors: The writes that produced what was found. others: The accesses that contradict
+    it."""
     if wrong.of.condition:
         return Kind.CONDITION
     if wrong.need.contents and not any(_fits(each, wrong.need) for each in authors):
@@ -147,7 +150,7 @@ def _is_in(path: str, parent: str) -> bool:
 
 
 def _of_entries(asked: Operation, names: Mapping[str, list[Access]]) -> Iterator[Violation]:
-    """asked: a listing, or the DELETE of a container, which is about its entries too."""
+    """Checks the entries that `asked` depends on. It is a listing or the DELETE of a container."""
     lasts = {path: _Last.before(asked, told) for path, told in names.items()}
     if asked.listed is not None:
         for path in sorted(lasts.keys() | {f"{asked.path}/{name}".lstrip("/") for name in asked.listed}):
@@ -167,8 +170,11 @@ def _of_entries(asked: Operation, names: Mapping[str, list[Access]]) -> Iterator
 
 @dataclass(frozen=True, slots=True)
 class _Last:
-    """How a name may be. contents: None among them where it may be absent. sure: the newest write that was surely done
-    by then, if any was."""
+    """The possible states of a name.
+
+    contents: The possible contents, including None if the name may be absent.
+    sure: The newest write that had certainly completed, if any.
+    """
 
     contents: frozenset[str | None]
     sure: tuple[Operation, ...]

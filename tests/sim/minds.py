@@ -1,8 +1,10 @@
-"""A container that both halves of a split cluster make, each with a policy of its own, and write to: one policy wins,
-and the container-reconciler takes to it what was written with the other.
+"""A scenario in which both sides of a network partition create and fill one container, with different policies.
 
-Nothing of it expires: that is known, and not mended. An object that expires in the policy that wins gets a tombstone as
-of then, and so hides what was written before that, and after it, with the other policy.
+One policy wins, and the container reconciler moves the objects of the other policy to it.
+
+No object expires in this scenario, because of a known defect. An object that expires in the winning policy gets a
+tombstone at its expiry time. That tombstone hides a write to the other policy that was made between the object's
+creation and its expiry.
 """
 
 from __future__ import annotations
@@ -52,7 +54,7 @@ class Minds:
                 self._clients.put(proxy, path, may_expire=False)
 
     def problems(self) -> Iterator[str]:
-        """Nothing waits in the queue of misplaced objects any more."""
+        """Checks that the queue of misplaced objects is empty."""
         for queue in self._listed(_QUEUE):
             for name in self._listed(f"{_QUEUE}/{queue}"):
                 yield f"{name} waits still to be taken where it belongs"

@@ -1,16 +1,15 @@
 """The mix `moves`: a planned change of drives, from its first ring to its last, while one drive or node is lost.
 
 The seed chooses the change (a drive is added, drained or given another weight), what is lost, when, and whether it
-returns or is removed from the rings. Rings reach each machine up to RINGS_KNOWN_S apart, and a step follows on the same
-evidence as in a real cluster (objstore/cluster/health/convergence.py). Three things are checked:
+returns or is removed from the rings. Rings reach the nodes up to RINGS_KNOWN_S apart, and each step starts on the same
+evidence as in a real cluster (objstore/cluster/health/convergence.py). Three properties are checked:
 
     availability   every request gets a response that is not a 5xx
     consistency    judge.py finds an order that explains the responses
     progress       the change completes once the lost drive is back or removed
 
-Each client has names of its own, because clients that compete for a name may get a 503 from a healthy cluster. With
---faults, those troubles strike in place of the loss. They may hurt more than one replica, so only consistency is
-checked then.
+Each client has its own names, because clients that compete for a name may get a 503 from a healthy cluster. With
+--faults, those faults replace the loss. They may affect more than one replica, so only consistency is checked then.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ _SIZES = (40, 40, 6000, 70_000)
 _BEGINS_S = 25.0
 """The clients have stored something by then."""
 _LOST_WITHIN_S = 110.0
-"""Of the first ring. A step takes about that long."""
+"""The time after the first ring within which the loss occurs. A step takes about that long."""
 _LOST_FOR_S = (20.0, 70.0)
 _BETWEEN_ROUNDS_S = 11.0
 _ROUNDS_AT_MOST = 70
@@ -80,7 +79,7 @@ def failed_requests(operations: Sequence[Operation]) -> list[str]:
 
 
 class Change:
-    """run() carries out the change and the loss. troubles: of troubles.py, in place of the loss."""
+    """run() carries out the change and the loss. troubles: Faults of troubles.py that replace the loss."""
 
     def __init__(self, world: World, seed: int, troubles: Sequence[str]) -> None:
         self._world = world
@@ -91,7 +90,7 @@ class Change:
         self._pushed_s = 0.0
 
     def run(self) -> bool:
-        """Whether the change has completed."""
+        """Runs the scenario and returns whether the change has completed."""
         eventlet.sleep(_BEGINS_S)
         self._chance.choice((self._add, self._add, self._drain, self._weigh))()
         self._step()
@@ -182,7 +181,7 @@ class Change:
         return HOST.trace("the loss is over")
 
     def _remove(self, node: Node, disks: Sequence[str]) -> bool:
-        """As `objstore drive remove --lost`; False where fewer than three nodes would be left."""
+        """Acts like `objstore drive remove --lost`. Returns False if fewer than three nodes would be left."""
         devices = list(self._world.builders["object"].live_devices())
         lost = {device.id for device in devices if device.ip == node.ip and device.device in disks}
         if len({device.ip for device in devices if device.weight and device.id not in lost}) < 3:

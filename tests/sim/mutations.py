@@ -1,4 +1,4 @@
-"""Things broken on purpose: each is a mistake somebody could make in objstore, and the checkers have to notice it.
+"""Deliberate bugs for mutation testing. Each is a plausible mistake in objstore, which the checkers must detect.
 
 python -m tests.sim --mutation "no fsync" --seeds 1..20
 """
@@ -43,12 +43,12 @@ from tests.sim.host import HOST
 
 
 def _no_fsync() -> None:
-    """Files and directories are written, and never synced."""
+    """Files and directories are written but never synced."""
     SimFs.syncs_are_real = False
 
 
 def _lost_on_the_way() -> None:
-    """Servers answer 201 to a PUT that they have forgotten, now and then."""
+    """Servers sometimes respond with 201 to a PUT that they have not stored."""
     stores = PutHandler.__call__
 
     def forgets(self: PutHandler, request: Any) -> Response:
@@ -60,7 +60,7 @@ def _lost_on_the_way() -> None:
 
 
 def _early_removal() -> None:
-    """A handoff removes what one primary has confirmed, or none."""
+    """A handoff removes objects without enough confirmations from the primaries."""
 
     def removable(replicas: Any, confirmed: Any, needed: int) -> Any:
         found: dict[str, list[Any]] = {}
@@ -72,33 +72,33 @@ def _early_removal() -> None:
 
 
 def _early_database_removal() -> None:
-    """A handoff's database goes whatever the primaries said."""
+    """A handoff removes its database regardless of the primaries' responses."""
     replicator.may_remove_handoff = lambda *_, **__: True
 
 
 def _one_is_enough() -> None:
-    """One copy of three makes a success."""
+    """A write succeeds with one replica out of three."""
     WriteQuorum.has_success = property(lambda self: self.success_count >= 1)
     WriteQuorum.verdict = lambda self: next((each for each in self._slots if each // 100 == 2), 503)
 
 
 def _tombstones_forgotten() -> None:
-    """Tombstones are cleaned away at once."""
+    """Tombstones are reclaimed immediately."""
     CleaningRules.is_reclaimable = lambda self, file: True
 
 
 def _oldest_wins() -> None:
-    """Of two files of a kind the older one counts."""
+    """The older of two files of the same kind wins."""
     resolve._newest = lambda files: min(files, key=lambda file: file.timestamp, default=None)
 
 
 def _unchecked_reads() -> None:
-    """Bodies are sent as they are found."""
+    """Bodies are sent without checksum verification."""
     response_body.BodyChecker.problem = property(lambda self: None)
 
 
 def _rows_unsynced() -> None:
-    """Pending rows are written, not synced."""
+    """Pending rows are written but not synced."""
     append = Tail.append
 
     def unsynced(self: Tail, fs: Any, records: Any, timeout_s: float) -> Any:
@@ -112,12 +112,12 @@ def _rows_unsynced() -> None:
 
 
 def _last_row_wins() -> None:
-    """The row that comes last counts, however old it is."""
+    """The row that arrives last wins, regardless of its timestamp."""
     rows.merge_object = lambda stored, incoming: incoming
 
 
 def _rows_dropped() -> None:
-    """A row that no container server takes is not kept."""
+    """A container update that no server accepts is dropped."""
     ContainerUpdates.keep = lambda *_, **__: None
 
 
@@ -127,12 +127,12 @@ def _reaped_in_name_only() -> None:
 
 
 def _never_told_again() -> None:
-    """Names of a server that was killed before it told of them are nobody's business."""
+    """The unreported rows of a killed server are never recovered."""
     UnreportedRows.run = lambda *_: 0
 
 
 def _rsync_is_believed() -> None:
-    """A handoff takes what rsync sent without complaint for stored."""
+    """A handoff treats an error-free rsync as proof that the objects are stored."""
 
     def believes(self: ObjectTransfers, node: Any, device: str, subject: Any, batch: Any) -> TransferResult:
         counts: Counter[str] = Counter()
@@ -144,12 +144,12 @@ def _rsync_is_believed() -> None:
 
 
 def _deleted_before_it_was_moved() -> None:
-    """The reconciler deletes the misplaced copy and has made no other."""
+    """The reconciler deletes a misplaced object without copying it first."""
     ContainerReconciler._copy = lambda *_: True
 
 
 def _one_answer() -> None:
-    """A read believes the first primary that answers."""
+    """A read returns the first primary's response without a quorum."""
 
     class Hasty(object_quorum.ReadQuorum):
         def __init__(self, count: int) -> None:
@@ -160,39 +160,39 @@ def _one_answer() -> None:
 
 
 def _clocks_trusted() -> None:
-    """A write has the time of its proxy's clock, whatever is there."""
+    """A write keeps the timestamp of its proxy's clock, even if a newer version exists."""
     timestamps._conflict_of = lambda reply: ZERO
 
 
 def _containers_trust_clocks() -> None:
-    """A change of a container is dated by the clock, and for good."""
+    """A container change keeps the timestamp of the clock and is never given a later one."""
     database_timestamps.after = lambda latest, now: now
 
 
 def _accounts_hear_later() -> None:
-    """A container's servers say that its account has the row, and leave that to their updaters."""
+    """Container servers report the account update as done, but leave it to their updaters."""
     AccountUpdates.send = lambda self, request, path, nodes, info: [201] * len(nodes)
 
 
 def _handoffs_vote() -> None:
-    """A write counts as acknowledged by who stands in for a primary."""
+    """Handoffs count towards the write quorum."""
     vote = WriteQuorum.vote
     WriteQuorum.vote = lambda self, slot, status, **_: vote(self, slot, status)
 
 
 def _digests_ignored() -> None:
-    """A listing is that of whoever is asked."""
+    """A listing comes from a single replica, without comparing digests."""
     DatabaseDigest.has_all_of = lambda *_: True
 
 
 def _promises_forgotten() -> None:
-    """A server promises whatever it is asked, and stores what comes."""
+    """A server grants every promise and stores every write."""
     DiskEngine.promise = MemoryEngine.promise = lambda *_: None
     WriteAdmission.check = lambda *_: None
 
 
 def _a_vote_for_an_emptied_disk() -> None:
-    """Whoever answers has a vote, whatever became of its disk."""
+    """Every replica counts as in sync, whatever has happened to its drive."""
     SyncStateStore.has = lambda *_: True
 
 
@@ -202,12 +202,12 @@ def _a_quorum_less() -> None:
 
 
 def _old_rings_trusted() -> None:
-    """Whom a proxy takes for a primary is one."""
+    """Servers accept a proxy's outdated view of which drives are primaries."""
     in_sync_replicas.PRIMARIES = "x-nothing"
 
 
 def _nothing_withdrawn() -> None:
-    """A write that has met something later is dated again, wherever it has got to."""
+    """A write that meets a newer timestamp is retried with a new one without being aborted first."""
     ObjectChanges.is_withdrawn = lambda *_: True
 
 

@@ -1,15 +1,15 @@
-"""The network between simulated processes: real bytes through real sockets of this process, late, lost or cut by seed.
+"""The network between simulated processes. Real bytes pass through real sockets, with seeded delays, losses and cuts.
 
-A connection is two socket pairs with a Wire between them: the client's code and the server's read and write their ends
-as always, and the wire carries bytes from one to the other when their time has come. What can happen:
+A connection consists of two socket pairs with a Wire between them. The client and the server use their ends as usual,
+and the wire delivers the bytes at their simulated arrival time. These faults can occur:
 
-    delay        every burst arrives a little later; now and then much later
-    blocked      a direction between two nodes carries nothing; what was sent arrives once it is free again (as in TCP),
-                 unless somebody gave up before. New connections time out. One way or both
-    frozen       a process that takes connections and answers nothing until it thaws
-    lost request the connection is cut as a request is on its way: it was never seen
-    lost answer  the connection is cut as the answer is on its way: it was done, and nobody knows
-    duplicate    a request is delivered once more, a little later, by nobody: its answer goes nowhere
+    delay          every burst arrives a little later, and occasionally much later
+    blocked        one or both directions between two nodes carry nothing. As in TCP, data arrives when the link
+                   recovers, unless a side has given up. New connections time out
+    frozen         a process accepts connections but does not respond until it is thawed
+    lost request   the connection is cut while a request is in transit, so the server never sees it
+    lost response  the connection is cut while the response is in transit, so the client cannot know the outcome
+    duplicate      a request is delivered again a little later, and its response is discarded
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _DUPLICATE_LIVES_S = 5.0
 
 
 class SimServer(Server):
-    """The real server over a listening socket that nobody can reach: connections are handed to it."""
+    """The real server on an unreachable listening socket. The network hands connections to it directly."""
 
     def __init__(self, app: Any, process: Process) -> None:
         self._unused = socket.socket()
@@ -66,7 +66,7 @@ class SimServer(Server):
 
 @dataclass(frozen=True)
 class Weather:
-    """Chances of what may happen to one burst of bytes."""
+    """The probabilities of the faults for one burst of bytes."""
 
     late: float = 0.0
     lost_request: float = 0.0
@@ -79,7 +79,7 @@ CALM = Weather()
 
 @dataclass
 class Network:
-    """servers: who listens where. blocked: (from, to) names of nodes."""
+    """servers: The server at each address. blocked: The blocked directions, as (from, to) node names."""
 
     servers: dict[Address, SimServer] = field(default_factory=dict)
     blocked: set[tuple[str, str]] = field(default_factory=set)
@@ -91,7 +91,7 @@ class Network:
         pool.connected = self.dial
 
     def dial(self, host: str, port: int, timeout_s: float) -> PlainStream:
-        """In place of connecting a TCP socket."""
+        """Replaces the connect call of a TCP socket."""
         process = current_process()
         assert process is not None, "nobody dials"
         eventlet.sleep(_CONNECT_S)
@@ -120,7 +120,7 @@ class Network:
         return own, wire
 
     def replay(self, server: SimServer, request: bytes) -> None:
-        """Deliver a request that somebody has sent before."""
+        """Delivers an earlier request again."""
         if server.process.is_alive:
             own, wire = self._wire(None, "", server)
             own.send(request)
@@ -130,13 +130,13 @@ class Network:
         self.blocked.add((source, target))
 
     def heal(self) -> None:
-        """Everything passes again, and no more harm comes to it."""
+        """Restores all links and stops injecting faults."""
         self.blocked.clear()
         self.frozen.clear()
         self.weather = CALM
 
     def cut(self, process: Process) -> None:
-        """The connections of a process that has ended."""
+        """Cuts the connections of a process that has ended."""
         for wire in [each for each in self.wires if each.belongs_to(process)]:
             wire.cut()
 
@@ -158,7 +158,7 @@ def _close_both(own: _socket.socket, wire: Wire) -> None:
 
 
 class Wire:
-    """ghost_of: the server that gets the first request once more."""
+    """One connection. ghost_of: The server that receives a duplicate of the first request."""
 
     def __init__(
         self,
@@ -186,7 +186,7 @@ class Wire:
         return process in (self._process, self._server.process)
 
     def cut(self) -> None:
-        """Both sides find their connection closed."""
+        """Closes the connection for both sides."""
         if not self.is_cut:
             self.is_cut = True
             self._network.wires.pop(self, None)
@@ -195,7 +195,7 @@ class Wire:
                 end.close()
 
     def passed(self, way: _Way, data: bytes) -> None:
-        """Bytes are on their way: note them for a ghost, until the answer shows that the request was whole."""
+        """Records request bytes for the duplicate, until the response shows that the request is complete."""
         if self.ghost_of is None:
             return
         if way.is_request:
@@ -212,7 +212,7 @@ class Wire:
 
 
 class _Way:
-    """One direction. The reactor calls switch() when there is something to carry."""
+    """One direction of a wire. The reactor calls switch() when there are bytes to carry."""
 
     def __init__(
         self,
@@ -237,14 +237,14 @@ class _Way:
 
     def _listen(self) -> None:
         self._from.watch.when_readable(self)
-        # What came before we listened makes no edge.
+        # Bytes that arrived before the watch was set trigger no edge.
         HOST.hub.schedule_plainly(0, self.switch)
 
     def throw(self, error: BaseException) -> None:
         raise AssertionError("a wire has no deadline")
 
     def switch(self) -> None:
-        """There may be bytes to take up."""
+        """Picks up any bytes that are waiting."""
         if self._wire.is_cut or self._ends:
             return
         self._from.watch.when_readable(self)
@@ -305,7 +305,7 @@ class _Way:
             self._finish()
 
     def _finish(self) -> None:
-        """One side has said all it had to say: so be it, and the connection ends with the other's last word."""
+        """Forwards a half-close. The connection ends when the other side has finished too."""
         try:
             self._to.shut_down_writing()
         except OSError:

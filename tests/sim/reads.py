@@ -1,9 +1,10 @@
-"""The mix `reads`: clients write a few names through several proxies and look at them at once (conversation.py);
-judge.py says which answers cannot be.
+"""The mix `reads`, in which clients write a few names through several proxies and read them back immediately.
 
-What each fault does follows from the seed alone, too, so that a seed with fewer faults asks the same. All faults that
-hurt a node hurt the same one: of each partition two of three primaries are always well. Only `in-turns` and
-`left-behind` hurt others, too.
+conversation.py generates the requests, and judge.py finds the impossible responses.
+
+The behaviour of each fault also depends only on the seed, so a seed produces the same requests with fewer faults. All
+node faults affect the same node, so two of each partition's three primaries stay healthy. Only `in-turns` and
+`left-behind` also affect other nodes.
 """
 
 from __future__ import annotations
@@ -48,9 +49,9 @@ class Simulated:
 
 
 def converse(world: World, seed: int, script: Script) -> list[Operation]:
-    """What clients have asked, and what they were told."""
+    """Runs the clients and returns their history."""
     for proxy in world.proxies:
-        # A machine of its own: no memory tells it what the other one has changed.
+        # Each proxy is on its own node, so they must not learn of each other's changes through shared memory.
         generations._shared = None
         proxy.start()
         proxy.app = copy_factory({"swift_dir": str(proxy.swift_dir)})(proxy.app)

@@ -1,26 +1,27 @@
-"""Whether any order explains what clients heard of one name: the search for a linearization. Pure.
+"""The search for a linearization of the history of one name. Pure.
 
-A name is a register. It begins absent; writes put a state there, change its tag or take it away; whoever reads, or
-writes under a condition, says what the state was. A history is explained if every access can be given one moment
-between its request and its answer, so that each finds what those before it left. A write without an answer may have its
-moment at any time after its request, or none.
+A name is a register that is initially absent. A write stores a state, changes its tag or removes it. A read or a
+conditional write reveals the state. A history is explained if every access can be assigned a linearization point
+between its request and its response, such that each access finds the state that its predecessors left. A write without
+a response may take effect at any time after its request, or never.
 
-The search is Wing and Gong's, done just in time (G. Lowe, Testing for linearizability, 2017): events are taken in their
-order, and with them all places that the register may be at, each once, however many orders lead there. An access has
-its moment when its answer comes, after those that have to go before it. That finds every explanation: what was done
-earlier than anybody needed it can as well be done when it is needed. Five rules keep the places few, and lose none:
+The algorithm is Wing and Gong's, with just-in-time linearization (G. Lowe, Testing for linearizability, 2017). It
+processes the events in order and tracks the set of possible configurations ("places"), each only once however many
+orders lead to it. An access is linearized when its response arrives, after the accesses that must precede it. This
+finds every explanation, because an access that is linearized earlier than needed can equally be linearized when it is
+needed. Five rules keep the set small without losing an explanation:
 
-  1. Whoever only looks does so as soon as the state fits: nobody else notices.
-  2. Contents and tags that no answer to come names are all the same. Of writes that do the same, the one whose answer
-     comes first goes first: let two exchange their moments, and both are still in time.
-  3. A tag is written once. So it is not written over while an answer that names it is still to come.
-  4. A write without an answer is done only where it makes a difference to somebody who waits: else it may as well wait.
-  5. Of two places that differ only by writes without an answer, the one where fewer are done can become whatever the
-     other can.
+  1. A read is linearized as soon as the state fits, because it affects no other access.
+  2. Contents and tags that no future response names are equivalent. Among equivalent writes, the one whose response
+     arrives first goes first, because two such writes can exchange their points and both remain in time.
+  3. A tag is written only once, so it is not overwritten while a response that names it is still outstanding.
+  4. A write without a response is linearized only where it matters to a waiting access. Otherwise it can wait.
+  5. Of two places that differ only in writes without a response, the one with fewer of them linearized can reach
+     everything that the other can.
 
-By 2 and 3 a register that is only put and read, each time with a tag of its own, has about as many places as writes
-under way, so that it is decided in polynomial time, as it can be (P. Gibbons and E. Korach, Testing shared memories,
-1997). Deletions, tags put on whatever is there and conditions can cost more where many of them are under way at once.
+By rules 2 and 3, a register that is only read and written with unique tags has about as many places as writes in
+flight. It is therefore decided in polynomial time, as is known to be possible (P. Gibbons and E. Korach, Testing shared
+memories, 1997). Deletions, tag updates and conditions can cost more when many are in flight at once.
 """
 
 from __future__ import annotations
@@ -33,15 +34,15 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 NEVER = math.inf
-"""When an answer comes that does not."""
+"""The time of a response that never arrives."""
 
 
 UNKNOWN = "?"
-"""The content that a write has left of which nobody has been told what it wrote: it may be any."""
+"""The content of a write whose result no response has revealed. It matches any content."""
 
 
 class State(NamedTuple):
-    """What is there. content: may be written again, by a copy. tag: of the write that came last, and of no other."""
+    """The register's value. content: May be written again by a copy. tag: Uniquely identifies the last write."""
 
     content: str
     tag: str
@@ -49,8 +50,12 @@ class State(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """What an answer says of the state that was found. absent: whether that there was nothing. contents: one of these,
-    or with is_other none of these; None: whatever. tag: this one, None: whatever."""
+    """The constraint that a response places on the state that it found.
+
+    absent: Whether the name may have been absent.
+    contents: The allowed contents, or with is_other the excluded ones. None allows any.
+    tag: The required tag. None allows any.
+    """
 
     absent: bool = True
     contents: frozenset[str] | None = None
@@ -72,7 +77,7 @@ PRESENT = Need(absent=False)
 
 
 _WHATEVER = "\0"
-"""A content or tag that no answer names."""
+"""A content or tag that no response names."""
 
 
 def exactly(content: str, tag: str) -> Need:
@@ -87,8 +92,12 @@ class Effect(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """sent, answered: in seconds; who is answered at the moment when another asks goes before it or after it. content,
-    tag: what is written. of: whatever the caller knows it by."""
+    """One access to the register.
+
+    sent, answered: Times in seconds. If a response and another request coincide, either order is allowed.
+    content, tag: The values that are written.
+    of: An opaque reference for the caller.
+    """
 
     sent: float
     answered: float
@@ -99,7 +108,7 @@ class Access:
     of: Any = field(default=None, compare=False)
 
     def after(self, state: State | None) -> State | None:
-        """What it makes of a state that it allows."""
+        """Returns the state after this access, given a state that it allows."""
         if self.effect is Effect.PUT:
             return State(self.content, self.tag)
         if self.effect is Effect.TAG:
@@ -107,21 +116,21 @@ class Access:
         return None if self.effect is Effect.DELETE else state
 
     def unanswered(self) -> Access:
-        """The same, had no answer come."""
+        """Returns the same access without a response."""
         return replace(self, answered=NEVER)
 
 
 def is_explained(accesses: Iterable[Access]) -> bool:
-    """Whether there is an order in which every answer is right."""
+    """Returns whether there is an order in which every response is correct."""
     return _Search([each for each in accesses if each.effect or each.answered < NEVER]).finds_an_order()
 
 
 def first_unexplained(accesses: Sequence[Access]) -> Access | None:
-    """The first whose answer no order explains together with all answers before it. None: all are explained."""
+    """Returns the first access whose response contradicts the earlier responses, or None if all are explained."""
     if is_explained(accesses):
         return None
     answered = sorted((each for each in accesses if each.answered < NEVER), key=lambda each: each.answered)
-    fine, wrong = 0, len(answered)  # So many answers are explained, and so many are not.
+    fine, wrong = 0, len(answered)  # The first `fine` responses are explained; the first `wrong` are not.
     while fine + 1 < wrong:
         middle = (fine + wrong) // 2
         if is_explained(known_at(accesses, answered[middle - 1].answered)):
@@ -132,15 +141,16 @@ def first_unexplained(accesses: Sequence[Access]) -> Access | None:
 
 
 def known_at(accesses: Iterable[Access], moment: float) -> list[Access]:
-    """The history as it was then: who was not answered yet may never be."""
+    """Returns the history as it was at a moment. Accesses that were still in flight have no response."""
     begun = [each for each in accesses if each.sent <= moment]
     return [each if each.answered <= moment else each.unanswered() for each in begun]
 
 
 def contradiction(accesses: Iterable[Access]) -> list[Access]:
-    """Of a history that no order explains the few answers that exclude each other: without any of them there is one.
+    """Reduces an unexplained history to a minimal set of contradictory responses.
 
-    Where there are several such, writes say more than what others have found."""
+    If there are several such sets, writes are preferred to reads, because they are more informative.
+    """
     accesses = list(accesses)
     looks = [each for each in accesses if each.effect is None and each.answered < NEVER]
     writes = [each for each in accesses if each.effect is not None and each.answered < NEVER]
@@ -151,7 +161,7 @@ def contradiction(accesses: Iterable[Access]) -> list[Access]:
 
 
 def _needed(group: list[Access], others: list[Access], open_: list[Access]) -> tuple[list[Access], list[Access]]:
-    """Those of a group without whose answers there would be an order; and the unanswered ones, with the rest."""
+    """Returns the accesses of `group` that the contradiction needs, and `open_` plus the others without responses."""
     size = len(group)
     while size:
         start = 0
@@ -167,15 +177,18 @@ def _needed(group: list[Access], others: list[Access], open_: list[Access]) -> t
 
 
 class _Place(NamedTuple):
-    """Where the register may be. done: who has had its moment and waits for its answer, a bit for each."""
+    """A possible configuration. done: A bit for each access that is linearized but still awaits its response."""
 
     state: State | None
     done: int
 
 
 class _Search:
-    """looking, writing: who was sent and has no answer yet. tags, contents: who names one, and is still to be answered;
-    a bit for each."""
+    """The state of a search.
+
+    looking, writing: The reads and writes in flight.
+    tags, contents: For each value, a bit for each outstanding access that names it.
+    """
 
     def __init__(self, accesses: Sequence[Access]) -> None:
         self._accesses = accesses
@@ -207,7 +220,8 @@ class _Search:
         return True
 
     def _past(self, places: set[_Place], index: int) -> Iterator[_Place]:
-        """Places after the moment of this access, which is answered now. Others have theirs before, where it helps."""
+        """Yields the places after this access, whose response arrives now. Other accesses precede it where that
+        helps."""
         bit = 1 << index
         spent = sum(1 << number for number, access in self._writing.items() if access.answered == NEVER)
         known: defaultdict[_Place, list[int]] = defaultdict(list)
@@ -250,7 +264,7 @@ class _Search:
         return _Place(state, done)
 
     def _matters(self, before: State | None, after: _Place) -> bool:
-        """Rule 4: whether somebody who waits can do what it could not, or what it does comes to something else."""
+        """Rule 4: returns whether the change enables a waiting access or alters its result."""
         for index, access in (*self._looking.items(), *self._writing.items()):
             if after.done >> index & 1 or not access.need.allows(after.state):
                 continue
@@ -259,7 +273,7 @@ class _Search:
         return False
 
     def _forgotten(self, index: int, places: set[_Place]) -> set[_Place]:
-        """Rule 2: this access has its answer, and perhaps was the last that named a tag or content."""
+        """Rule 2: retires a completed access, which may have been the last to name a tag or content."""
         access = self._accesses[index]
         (self._writing if access.effect else self._looking).pop(index)
         self._tags[access.need.tag] &= ~(1 << index)

@@ -1,10 +1,10 @@
-"""rsync between simulated nodes: what the real one does to disks, over the simulated network, a piece at a time.
+"""A model of rsync between simulated nodes. It has the real program's effects on drives, and sends data piece by piece.
 
-It runs in a process of its own on either side: the sender's outlives the daemon that began it (kill -9 of a replicator
-does not reach its child), the receiver's is the rsync daemon of its node. A file is written under a hidden name,
-`.NAME.XXXXXX`, in pieces; then its attributes are set, then it is renamed. Nothing is synced. Who dies between leaves
-the hidden file behind; who loses the connection removes it. A name that is there already is not touched
-(--ignore-existing), and hidden files of that form do not travel.
+Each side has its own process. The sender outlives the daemon that started it, because SIGKILL of a replicator does not
+reach its child. The receiver is the rsync daemon of its node. A file is written in pieces under a hidden name,
+`.NAME.XXXXXX`, then gets its attributes, and is then renamed. Nothing is synced. A receiver that dies meanwhile leaves
+the hidden file behind, whereas one that loses the connection removes it. Existing names are not touched
+(--ignore-existing), and hidden files of that form are not sent.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _TARGET = re.compile(r"([^:]+)::[a-z]+/([^/]+)/(.+)\Z")
 
 
 class _Broken(Exception):
-    """code: of rsync's exit."""
+    """A failed transfer. code: The exit code of rsync."""
 
     def __init__(self, code: int, reason: str) -> None:
         super().__init__(reason)
@@ -51,12 +51,12 @@ class _Broken(Exception):
 
 
 def install(world: World) -> None:
-    """From now on every replicator of this run finds rsync."""
+    """Makes rsync available to every replicator of this run."""
     transfers = _Transfers(world)
     for node in world.nodes:
         for name, settings in SETTINGS.items():
             node.daemon_settings[name] = {**node.daemon_settings.get(name, {}), **settings}
-        # Nothing goes in-band for being small.
+        # Small transfers use rsync too, instead of ssync.
         node.travels_in_band = SmallTransferLimits(0, 0)
     factory.is_installed = db_factory.is_installed = lambda: True
     RsyncPush.run = lambda self, command, path, _: transfers.objects(command, path)  # type: ignore[method-assign]
@@ -91,7 +91,7 @@ class _Transfers:
         return "" if problem is None else f"exit code {problem.code}: {problem}"
 
     def _run(self, target: str, work: Callable[[_Receiver], object]) -> _Broken | None:
-        """What went wrong; None: all arrived."""
+        """Runs a transfer. Returns its failure, or None if everything arrived."""
         matched, caller = _TARGET.match(target), current_process()
         assert matched is not None, target
         assert caller is not None and caller.node is not None, "nobody runs rsync"
@@ -112,7 +112,7 @@ class _Transfers:
 
 
 class _Receiver:
-    """The other side of one conversation. here: the sender's node."""
+    """The receiving side of one transfer. here: The sender's node."""
 
     def __init__(self, world: World, here: Node, there: Node, directory: str) -> None:
         self._network = world.network
@@ -122,7 +122,7 @@ class _Receiver:
         self._process: Process | None = None
 
     def serve(self, work: Callable[[_Receiver], object]) -> None:
-        """Raises _Broken, OSError of a disk."""
+        """Raises _Broken, or the OSError of a drive."""
         self._process = self._there.processes.get("rsyncd")
         self._talk(10)
         if not os.path.isdir(os.path.dirname(os.path.dirname(self._directory))):
@@ -130,7 +130,7 @@ class _Receiver:
         work(self)
 
     def take(self, source: str, name: str) -> bool:
-        """One file; whether it was sent."""
+        """Receives one file and returns whether it was sent."""
         path = f"{self._directory}/{name}"
         if os.path.exists(path):
             return False
@@ -147,14 +147,14 @@ class _Receiver:
                 self._act(partial(_write, directory, hidden, content.data[start : start + _PIECE_BYTES], start))
             self._talk(30)
         except _Broken:
-            # The daemon that lives sees the end of the connection; one that was killed sees nothing any more.
+            # A living daemon sees the connection end and cleans up. A killed one does not.
             self._act(lambda: SimFs().unlink(hidden))
             raise
         self._act(lambda: _finish(hidden, path, content))
         return True
 
     def _talk(self, code: int) -> None:
-        """A piece is on its way. Raises _Broken when nobody hears it for too long."""
+        """Transmits one piece. Raises _Broken if it cannot be delivered in time."""
         eventlet.sleep(_PIECE_S)
         waited = 0.0
         while not self._hears():
@@ -178,7 +178,7 @@ class _Receiver:
 
 
 def _files(path: str, suffix: str) -> Iterator[str]:
-    """In the order in which rsync sends them: by name, hidden ones first."""
+    """Yields the files in rsync's order: by name, with hidden files first."""
     for directory, names, files in os.walk(f"{path}/{suffix}"):
         names.sort()
         for name in sorted(files):

@@ -1,5 +1,4 @@
-"""How many runs of the mix `reads` hold, and what does not: violations by kind, beside each other for each choice of
-faults. Pure."""
+"""A summary of runs of the mix `reads`: passing runs and violations by kind, with one column per fault set. Pure."""
 
 from __future__ import annotations
 
@@ -22,8 +21,13 @@ class Tally:
         return bool(self._counts)
 
     def add(self, faults: str, seed: int, problems: Sequence[str], kinds: Sequence[str], unanswered: int = 0) -> None:
-        """problems: of a run; those that are violations come last, kinds are theirs. unanswered: requests that got 5xx
-        or nothing: no violation, but a cluster that says nothing is never wrong."""
+        """Records one run.
+
+        problems: The run's problems, with the violations last.
+        kinds: The kinds of those violations.
+        unanswered: The requests that got a 5xx or no response. They are counted because a cluster that never responds
+        would have no violations.
+        """
         self._runs[faults] += 1
         self._unanswered[faults] += unanswered
         self._holds[faults] += not problems
@@ -33,7 +37,7 @@ class Tally:
             self._examples.setdefault(kind, f"--faults {faults} --seed {seed}: {problem}")
 
     def __str__(self) -> str:
-        """An example of each kind, then the table."""
+        """Formats one example of each kind, followed by the table."""
         kinds = sorted(self._counts, key=lambda kind: -self._counts[kind].total())
         rows = {"runs": self._runs, "runs that hold": self._holds, "requests without an answer": self._unanswered}
         rows |= {kind: self._counts[kind] for kind in kinds}

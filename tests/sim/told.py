@@ -1,15 +1,15 @@
-"""What a client asked and what it was told: a record for each operation, and what it says of each name. Pure.
+"""The record of each client operation and its response, and the constraints that it places on each name. Pure.
 
-    2xx               it was done, or this is what is there
-    404, 412, 304 …   it was not done, and this is why: that too says what was there
-    5xx, no answer    it may have been done, or may be yet, or never
+    2xx               the operation took effect, or the response shows the state
+    404, 412, 304 …   the operation had no effect, and the status reveals something about the state
+    5xx, no response  the operation may have taken effect, may do so later, or may never
 
-Two exceptions are allowed for, which doc/operations/consistency.md names. A PUT that fails while its container is
-deleted may have been done, and taken back. And the body of one without an answer may come to show under the metadata of
-a POST.
+The model allows the two exceptions that doc/operations/consistency.md names. A PUT that fails while its container is
+being deleted may take effect and then be rolled back. The body of a PUT without a response may become visible under the
+metadata of a POST.
 
-Every write of an object or of metadata has a tag of its own, which is part of the metadata: what a reader finds says
-by itself who wrote it. A container is such a name too, one without content.
+Every write of an object or of metadata stores a unique tag in the metadata, so a read identifies the write that it
+sees. A container is modelled as a name without content.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from enum import Enum
 from tests.sim.register import ABSENT, ANYTHING, NEVER, PRESENT, UNKNOWN, Access, Effect, Need, State, exactly
 
 CLOCKS_APART_S = 10.0
-"""Of proxies, at most."""
+"""The maximum clock difference between proxies."""
 ACCOUNT = ""
-"""The path of what has the containers."""
+"""The path of the account."""
 
 
 class Verb(Enum):
@@ -47,7 +47,7 @@ class Condition:
     is_none: bool = False
 
     def told(self, holds: bool) -> Need:
-        """What was there, by whether it held."""
+        """Returns the constraint on the state, given whether the condition held."""
         is_there = holds is not self.is_none
         if self.contents is None:
             return PRESENT if is_there else ABSENT
@@ -59,11 +59,15 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """path: ACCOUNT, container, or container/object; of a COPY the target, with its source in the same container.
+    """One request and its response.
 
-    via: the proxy that was asked. sent, answered: seconds; no two moments of a history are the same. status: 0 without
-    an answer. content, tag: what is written; content is an ETag, and of a COPY what the answer says was copied, if it
-    does. found: what a GET or HEAD was told. listed: names, and of objects their ETags.
+    path: ACCOUNT, container or container/object. For a COPY it is the target, and the source is in the same container.
+    via: The proxy that received the request.
+    sent, answered: Times in seconds, which are unique within a history.
+    status: The status, or 0 without a response.
+    content, tag: The values that are written. content is an ETag. For a COPY it comes from the response, if present.
+    found: The state that a GET or HEAD returned.
+    listed: The names in a listing, with ETags for objects.
     """
 
     number: int
@@ -90,13 +94,15 @@ class Operation:
 
     @property
     def is_known(self) -> bool:
-        """Whether the client was told anything."""
+        """Whether the client received a definite response."""
         return self.answered < NEVER and 200 <= self.status < 500
 
     @property
     def is_done(self) -> bool:
-        """Also a DELETE that found nothing is. Whether it did is not judged, for a proxy that asks again may meet what
-        it has done itself."""
+        """Whether the operation took effect.
+
+        A DELETE with 404 counts too. That status is not checked, because a proxy's retry may see its own deletion.
+        """
         return self.is_known and (self.status < 300 or (self.verb is Verb.DELETE and self.status == 404))
 
     def __str__(self) -> str:
@@ -118,13 +124,13 @@ def _short(state: State) -> str:
 
 
 def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
-    """What was done to each name, and what answers say of it."""
+    """Returns the accesses to each name, with the constraints from their responses."""
     operations = list(operations)
     contents = {(each.path, each.found.tag): each.found.content for each in operations if each.found}
     found: defaultdict[str, list[Access]] = defaultdict(list)
     below_posts = _below_posts(operations)
     for each in operations:
-        # The answer to a COPY may not say what was copied, or not come. Who finds its tag finds that, too.
+        # A COPY's response may be missing or omit the ETag. A read that finds its tag also reveals its content.
         content = each.content or (contents.get((each.path, each.tag), UNKNOWN) if each.source else "")
         answered = each.answered if each.is_known else NEVER
         for path, need, effect in _said(each):
@@ -140,7 +146,7 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
 
 
 def _below_posts(operations: Sequence[Operation]) -> set[tuple[str, State]]:
-    """Names, and how they are when a PUT without an answer shows under a POST that may have a later date."""
+    """Returns the names and states in which a PUT without a response is visible under a possibly newer POST."""
     puts = [each for each in operations if _EFFECTS.get(each.verb) is Effect.PUT and not each.is_known]
     posts = [each for each in operations if each.verb is Verb.POST]
     return {
@@ -152,7 +158,7 @@ def _below_posts(operations: Sequence[Operation]) -> set[tuple[str, State]]:
 
 
 def _may_be_taken_back(put: Operation, operations: Iterable[Operation]) -> bool:
-    """Whether it is a PUT that failed while its container was deleted."""
+    """Returns whether this is a PUT that failed while its container was being deleted."""
     if _EFFECTS.get(put.verb) is not Effect.PUT or put.is_of_container or (put.is_known and put.status != 404):
         return False
     deletions = (each for each in operations if each.verb is Verb.DELETE and each.path == put.container)
@@ -163,7 +169,7 @@ def _may_be_taken_back(put: Operation, operations: Iterable[Operation]) -> bool:
 
 
 def _said(each: Operation) -> Iterator[tuple[str, Need, Effect | None]]:
-    """Names, what there was, and what was done to them."""
+    """Yields each name that an operation concerns, with the constraint on its state and the effect on it."""
     effect, condition = _EFFECTS.get(each.verb), each.condition
     if each.is_done or not each.is_known:
         if each.found:

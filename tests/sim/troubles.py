@@ -1,7 +1,7 @@
-"""Faults of the mix `reads`, each of which can be had alone: what may happen to one node, its links, rings and clocks
-while every read has to see every acknowledged write.
+"""The faults of the mix `reads`, which affect one node, its links, the rings and the clocks. Each can be used alone.
 
-Each has a source of chance of its own: with fewer of them the rest strikes as before.
+Despite these faults, every read must see every acknowledged write. Each fault has its own random generator, so removing
+some faults does not change the others.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from tests.sim.world import World
 _BEGINS_S = (0.5, 10.0)
 _LASTS_S = (1.0, 5.0, 15.0)
 RINGS_KNOWN_S = 6.0
-"""Within which everybody has a new ring."""
+"""The time within which every node receives a new ring."""
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
 _BETWEEN_PASSES_S = 4.0
 _PASSES_TO_CATCH_UP = 4
@@ -29,7 +29,7 @@ _PASSES_TO_MOVE, _BETWEEN_PASSES_TO_MOVE_S = 3, 21.0
 
 
 class Troubles:
-    """victim: the node that all of them hurt."""
+    """The faults of one run. victim: The node that they affect."""
 
     def __init__(self, world: World, seed: int) -> None:
         self._world = world
@@ -38,7 +38,7 @@ class Troubles:
         self.victim: Node = self._chance("victim").choice(world.nodes)
 
     def begin(self, names: Sequence[str]) -> None:
-        """Those of TROUBLES, and the daemons, which are no trouble."""
+        """Starts the named faults of TROUBLES, and the daemons."""
         HOST.trace(f"{self.victim.name} will be {' and '.join(names) or 'fine'}")
         if "left-behind" in names:
             self._leave_behind()
@@ -47,14 +47,14 @@ class Troubles:
         eventlet.spawn(self._run_daemons)
 
     def end(self) -> None:
-        """No more passes are begun."""
+        """Stops starting new passes."""
         self._is_over = True
 
     def _chance(self, name: str) -> random.Random:
         return random.Random(f"{name} of {self._seed}")
 
     def _run_daemons(self) -> None:
-        """So that handoffs bring home what they hold."""
+        """Runs daemon passes, so that handoffs return their data to the primaries."""
         nodes = cycle(self._world.nodes)
         for name in cycle(_PASSES):
             eventlet.sleep(_BETWEEN_PASSES_S)
@@ -66,14 +66,14 @@ class Troubles:
         eventlet.sleep(chance.uniform(*_BEGINS_S))
 
     def _catch_up(self) -> None:
-        """The victim's replicators have a pass every few seconds, after which it has its votes again."""
+        """Runs the victim's replicators every few seconds, until its replicas are in sync again."""
         for name in REPLICATORS * _PASSES_TO_CATCH_UP:
             eventlet.sleep(1.0)
             if not self._is_over:
                 self.victim.run_pass(name)
 
     def _weigh(self, weight: float) -> None:
-        """New rings, in which the victim's disks have that weight. With odd seeds they list the moving replicas."""
+        """Builds rings in which the victim's drives have this weight. With odd seeds they list the moving replicas."""
         for builder in self._world.builders.values():
             for device in [each for each in builder.live_devices() if each.ip == self.victim.ip]:
                 builder.change_device(device.id, weight=weight)
@@ -81,7 +81,10 @@ class Troubles:
         self._has_moved = True
 
     def _leave_behind(self) -> None:
-        """Before the clients begin, for it takes longer than they talk: until the new places have their votes."""
+        """Moves all partitions off the victim until the new replicas are in sync.
+
+        This runs before the clients start, because it takes longer than their workload.
+        """
         world = self._world
         self._weigh(0.0)
         others = [node for node in world.nodes if node is not self.victim]
@@ -95,10 +98,10 @@ class Troubles:
     def _last(self, chance: random.Random) -> None:
         eventlet.sleep(chance.choice(_LASTS_S))
 
-    # What may go wrong
+    # Faults
 
     def busy(self, chance: random.Random) -> None:
-        """Nobody fails, but now and then somebody takes long, from the beginning."""
+        """Nothing fails, but some messages are slow, from the start of the run."""
         self._world.network.weather = Weather(late=chance.choice((0.03, 0.1, 0.2)))
 
     def killed(self, chance: random.Random) -> None:
@@ -115,11 +118,11 @@ class Troubles:
         self._world.network.frozen -= names
 
     def deaf(self, chance: random.Random) -> None:
-        """One way nothing passes between the node and some or all proxies."""
+        """Blocks one direction between the node and some or all proxies."""
         self._cut_off(chance, [chance.choice((0, 1))])
 
     def cut_off(self, chance: random.Random) -> None:
-        """From some or all proxies, both ways."""
+        """Blocks both directions between the node and some or all proxies."""
         self._cut_off(chance, [0, 1])
 
     def _cut_off(self, chance: random.Random, ways: list[int]) -> None:
@@ -140,7 +143,7 @@ class Troubles:
         self.victim.is_full = False
 
     def restored(self, chance: random.Random) -> None:
-        """Restarted with the data of a while ago."""
+        """Restarts the node with an older snapshot of its data."""
         self._begin(chance)
         saved = self.victim.saved()
         self._last(chance)
@@ -150,7 +153,7 @@ class Troubles:
         self._catch_up()
 
     def emptied(self, chance: random.Random) -> None:
-        """Restarted with empty disks."""
+        """Restarts the node with empty drives."""
         self._begin(chance)
         self.victim.crash(has_power_cut=True)
         self._last(chance)
@@ -160,8 +163,11 @@ class Troubles:
         self._catch_up()
 
     def in_turns(self, chance: random.Random) -> None:
-        """Three nodes, one after the other: one misses what is written, the victim loses it, its disks being empty or
-        those of before, and the one that still has it does not answer."""
+        """Fails three nodes in sequence.
+
+        The first misses some writes. The victim then loses them, because its drives are emptied or restored. The node
+        that still has them is then unresponsive.
+        """
         behind, silent = chance.sample([node for node in self._world.nodes if node is not self.victim], 2)
         proxies = [proxy.name for proxy in self._world.proxies]
         self._begin(chance)
@@ -178,23 +184,25 @@ class Troubles:
         self._catch_up()
 
     def moved(self, chance: random.Random) -> None:
-        """New rings, which take one replica of some partitions elsewhere; not everybody hears of them at once."""
+        """Distributes new rings that move one replica of some partitions. The nodes receive them at different times."""
         self._begin(chance)
         weight = chance.choice((0.0, 30.0, 300.0))
-        if not self._has_moved:  # A plan takes its next step when everybody has the rings of the last.
+        if not self._has_moved:  # A plan takes its next step only when all nodes have the previous rings.
             self._weigh(weight)
         for name in self._world.directories:
             HOST.hub.schedule_plainly(chance.uniform(0, RINGS_KNOWN_S), self._world.push_rings, name)
 
     def left_behind(self, chance: random.Random) -> None:
-        """The victim and one proxy have missed the rings that took all partitions from it (_leave_behind). Each proxy
-        is cut off from another node, so that their majorities would share nobody."""
+        """The victim and one proxy have missed the rings that removed all its partitions (_leave_behind).
+
+        Each proxy is cut off from a different node, so that their majorities would not intersect.
+        """
         others = chance.sample([node.name for node in self._world.nodes if node is not self.victim], 2)
         self._begin(chance)
         self._block(chance, set(zip((proxy.name for proxy in self._world.proxies), others, strict=True)))
 
     def clocks(self, chance: random.Random) -> None:
-        """One proxy's clock is behind, from the beginning."""
+        """Sets one proxy's clock back, from the start of the run."""
         chance.choice(self._world.proxies).process.skew_s = -CLOCKS_APART_S
 
 
@@ -216,7 +224,7 @@ TROUBLES: dict[str, Trouble] = {
 
 
 def troubles_of(text: str, seed: int = 0) -> list[str]:
-    """Those that somebody asks for: none, all, names joined by commas, or a number: so many at once, by the seed."""
+    """Parses a list of faults: none, all, comma-separated names, or a number of faults to choose by the seed."""
     if text.isdecimal():
         return random.Random(f"troubles of {seed}").sample([*TROUBLES], min(int(text), len(TROUBLES)))
     return {"": [], "none": [], "all": [*TROUBLES]}.get(text, text.split(","))

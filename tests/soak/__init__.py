@@ -1,16 +1,18 @@
-"""The soak: clients and faults at random on a real cluster, and whether anything was lost or answered wrong.
+"""The soak test: random clients and faults on a real cluster, followed by a check for lost data and wrong responses.
 
     python -m tests.soak --seconds 600 --seed 7
-    python -m tests.soak --mix reads --seconds 3600     whether every read sees every acknowledged write (reads.py)
+    python -m tests.soak --mix reads --seconds 3600     checks that every read sees every acknowledged write (reads.py)
 
-    clients.py    what clients do, and what they were told
-    passing.py    what happens to nodes, processes, clocks and links meanwhile;  faults.py: and to disks
-    history.py    what may be found afterwards, by what clients were told (pure)
-    run.py        the phases: mix, calm, the final check of tests/support/final_check.py
-    on_cluster.py on one directory and loopback;  on_network.py: on machines of a network whose links can be cut
+    clients.py     the clients and their history
+    passing.py     transient faults of nodes, processes, clocks and links
+    faults.py      the schedule of faults, and destructive faults of drives
+    history.py     the final states that a history allows (pure)
+    run.py         the phases: load, convergence, and the final check of tests/support/final_check.py
+    on_cluster.py  runs in one directory on loopback
+    on_network.py  runs on the nodes of a network whose links can be cut
 
-The mix `reads` has neither calm nor final check: the simulator's judge says of its clients' answers which cannot be.
+The mix `reads` has no convergence phase and no final check. The simulator's checker examines its responses instead.
 
-The seed decides what is done and to whom; how it falls together is the machine's. A failure prints the seed, the
-history of the objects it is about, and the log of faults.
+The seed determines the operations and the faults, but their interleaving depends on the machine. A failure prints the
+seed, the history of the affected objects and the log of faults.
 """

@@ -1,4 +1,5 @@
-"""python -m tests.soak [--mix MIX] [--seconds N] [--seed S] [--[no-]namespaces]: exit code 0 when all is well."""
+"""python -m tests.soak [--mix MIX] [--seconds N] [--seed S] [--[no-]namespaces]: exits with 0 if no problem is
+found."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Clients of the soak: what they do to a few names, what they were told, and whether an answer was wrong by itself.
+"""The clients of the soak test. They work on a few names, record their history and check each response by itself.
 
-Every answer is judged when it comes: a whole body must be what its ETag says, a range the right part of it, a listing
-in order. What needs the history of the name is judged at the end (history.py). Large objects have segments that nobody
-writes twice, so one whose manifest was acknowledged must be readable for as long as it is there.
+A full body must match its ETag, a range must be the right part of the body, and a listing must be sorted. Checks that
+need a name's history run at the end (history.py). The segments of large objects are never overwritten, so a large
+object with an acknowledged manifest must be readable for as long as it exists.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tests.support.final_check import ABSENT
 CONTAINERS = ("mix-a", "mix-b", "mix-c")
 SEGMENTS = "segments"
 OBJECTS = 12
-"""Per container: few, so that clients meet at the same names."""
+"""The number of names per container. It is small, so that clients collide."""
 _OPERATIONS = {
     "put": 30,
     "get": 25,
@@ -40,21 +40,21 @@ _OPERATIONS = {
 _SIZES = ((0, 0), (1, 1_000), (1_000, 70_000), (70_000, 1_200_000), (1_200_000, 4_000_000))
 _SIZE_WEIGHTS = (5, 45, 30, 15, 5)
 _LARGE_NAMES = OBJECTS // 4
-"""Names of a container that large objects are written to, besides all else: few, so that some are left at the end."""
+"""The number of names per container that also receive large objects. It is small, so that some remain at the end."""
 _LARGE_AT_MOST = 12
-"""Large objects with segments of their own that a client makes; then it writes the same manifests again."""
+"""The number of large objects with new segments that a client creates. After that it rewrites the same manifests."""
 _META = "X-Object-Meta-Soak"
 _TIMEOUT_S = 60.0
 Key = tuple[str, str]
 """(container, object)"""
 Pieces = tuple[tuple[int, int], ...]
-"""(seed, size) of each piece of a content, one after the other: one piece, but for large objects."""
+"""The (seed, size) of each piece of a body, in order. Only large objects have more than one piece."""
 Ask = Callable[[str, str, Mapping[str, str], bytes], Answer]
-"""(method, path below the account, headers, body), authorized. OSError without any answer."""
+"""Sends an authorized request (method, path below the account, headers, body). Raises OSError without a response."""
 
 
 class Gate:
-    """Clients pass one by one; somebody who needs silence closes it, and waits until nobody is inside."""
+    """A barrier that clients pass for each operation. Closing it pauses them and waits for operations in progress."""
 
     def __init__(self) -> None:
         self._condition = threading.Condition()
@@ -88,7 +88,8 @@ class Gate:
 
 @dataclass
 class Journal:
-    """What all clients did. bodies: ETag → pieces of every content there is; wrong: what was by itself."""
+    """The history of all clients. bodies: The pieces of every body, by ETag. wrong: Responses that failed their
+    check."""
 
     writes: dict[Key, list[Write]] = field(default_factory=lambda: defaultdict(list))
     reads: dict[Key, list[Read]] = field(default_factory=lambda: defaultdict(list))
@@ -99,7 +100,7 @@ class Journal:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def content(self, seed: int, size: int) -> tuple[str, bytes]:
-        """(ETag, body) of a new content."""
+        """Creates a new body. Returns its ETag and its bytes."""
         pieces = ((seed, size),)
         body = body_of(pieces)
         etag = hashlib.md5(body).hexdigest()
@@ -108,7 +109,7 @@ class Journal:
         return etag, body
 
     def large(self, etags: Sequence[str]) -> str:
-        """ETag of the large object of these segments: of their ETags. A copy of it is a plain object."""
+        """Returns the ETag of a large object with these segment ETags. A copy of it is a plain object."""
         etag = hashlib.md5("".join(etags).encode()).hexdigest()
         pieces = tuple(piece for each in etags for piece in self.bodies[each])
         md5 = hashlib.md5(body_of(pieces)).hexdigest()
@@ -118,12 +119,12 @@ class Journal:
         return etag
 
     def md5_of(self, etag: str) -> str:
-        """Of the bytes that clients read where they are told this ETag."""
+        """Returns the MD5 of the body that has this ETag."""
         with self._lock:
             return self._joined.get(etag, etag)
 
     def joined(self) -> dict[str, str]:
-        """ETag of each large object → MD5 of what it reads as."""
+        """Maps the ETag of each large object to the MD5 of its body."""
         with self._lock:
             return dict(self._joined)
 
@@ -149,7 +150,7 @@ class Journal:
             self.wrong.append(text)
 
     def every_content(self) -> frozenset[str]:
-        """ETags of all that anybody has begun to write anywhere."""
+        """Returns the ETags of all bodies that any client has begun to write."""
         with self._lock:
             return frozenset(self.bodies)
 
@@ -159,7 +160,7 @@ def body_of(pieces: Pieces) -> bytes:
 
 
 class Client:
-    """One of several, each with its own seed; they meet at the same names."""
+    """One of several clients. Each has its own seed, and all use the same names."""
 
     def __init__(self, number: int, seed: int, ask: Ask, journal: Journal, gate: Gate) -> None:
         self._random = random.Random(f"{seed}/{number}")
@@ -193,7 +194,7 @@ class Client:
         self._write(Kind.POST, "POST", key, frozenset(), {_META: meta}, b"", meta)
 
     def _copy(self, key: Key) -> None:
-        """The answer says what was copied; without one it may be anything, for the source may change meanwhile."""
+        """Copies an object. Without a response the result may be any body, because the source can change meanwhile."""
         source, start_s, meta = self._key(), time.monotonic(), f"copy-{self._random.randrange(1 << 60):x}"
         answer, end_s = self._answer("PUT", key, {"X-Copy-From": "/".join(source), _META: meta})
         status = 0 if answer is None else answer.status or 0
@@ -204,7 +205,7 @@ class Client:
         self._journal.wrote(key, Write(Kind.PUT, contents, start_s, end_s, fate, status, meta))
 
     def _large(self, key: Key) -> None:
-        """A manifest, once all of its segments are acknowledged."""
+        """Writes a manifest once all its segments are acknowledged."""
         if len(self._manifests) < _LARGE_AT_MOST:
             segments = [self._segment() for _ in range(self._random.randint(2, 4))]
             if None in segments:
@@ -217,7 +218,7 @@ class Client:
         self._write(Kind.PUT, "PUT", key, frozenset({etag}), {_META: etag}, body, etag, "?multipart-manifest=put")
 
     def _segment(self) -> dict[str, object] | None:
-        """The entry of a new segment in a manifest; None when it was not acknowledged."""
+        """Uploads a segment. Returns its manifest entry, or None if it was not acknowledged."""
         etag, body = self._new_content(self._random.randint(1, SMALL_BYTES // 4))
         key = SEGMENTS, f"s{self._content_seed:x}"
         status = self._write(Kind.PUT, "PUT", key, frozenset({etag}), {_META: etag, "ETag": etag}, body, etag)
@@ -234,11 +235,11 @@ class Client:
         meta: str,
         query: str = "",
     ) -> int:
-        """The status, 0 without an answer."""
+        """Sends and records a write. Returns its status, or 0 without a response."""
         start_s = time.monotonic()
         answer, end_s = self._answer(method, key, headers, body, query)
         status = 0 if answer is None else answer.status or 0
-        # 404 of a DELETE or POST is a quorum's word; a node that had the object may have done it.
+        # A 404 for a DELETE or POST is the quorum's result. A node that had the object may still have applied it.
         fate = Fate.DONE if status in (201, 202, 204) else Fate.OPEN
         self._journal.wrote(key, Write(kind, contents, start_s, end_s, fate, status, meta))
         return status
@@ -274,7 +275,7 @@ class Client:
         self._journal.read(key, Read(etag, start_s, end_s))
         if etag in self._journal.bodies:
             pieces = self._journal.bodies[etag]
-            # Nothing can be held against a range of a big file that has decayed (doc/formats/objects.md).
+            # A range of a large file is not protected against bit rot (doc/formats/objects.md).
             is_checked = sum(size for _, size in pieces) <= SMALL_BYTES
             if is_checked and answer.body != body_of(pieces)[first : last + 1]:
                 self._journal.report_problem(f"GET {key} bytes={first}-{last}: not those bytes of {etag} {pieces}")
@@ -294,12 +295,12 @@ class Client:
             self._journal.read((container, row["name"]), Read(etag, start_s, end_s))
         self._journal.answered("listing 200")
 
-    # The wire
+    # Transport
 
     def _answer(
         self, method: str, key: Key, headers: Mapping[str, str], body: bytes = b"", query: str = ""
     ) -> tuple[Answer | None, float]:
-        """(None without an answer, when it ended)."""
+        """Returns the response, or None without one, and the time at which the request ended."""
         path = f"/{key[0]}/{key[1]}".rstrip("/") + query
         try:
             answer = self._ask(method, path, headers, body)

@@ -1,7 +1,7 @@
-"""Faults of the soak: chosen by the seed, one after the other. Those that pass stand in passing.py.
+"""The faults of the soak test, which the seed chooses one after another. Transient faults are in passing.py.
 
-What destroys something (a disk, a database, a byte) is done only where enough good copies are elsewhere: more than that
-no cluster of three copies promises. Every fault stands in the log with its time.
+A drive, a database or a byte is destroyed only if enough intact replicas exist elsewhere, because a cluster with three
+replicas guarantees no more than that. Every fault is logged with its time.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from tests.soak.passing import Fault, Links, Log, Nodes, Processes, Splitting
 from tests.support.lying_there import Disks
 
 CALM_S = 120.0
-"""How long a fault that destroys waits for a whole cluster; then it is left out, and said."""
+"""How long a destructive fault waits for the cluster to converge. After that, the fault is skipped and logged."""
 
 
 class Target(Nodes, Protocol):
-    """What faults need of a cluster."""
+    """The interface that faults need from a cluster."""
 
     def device_path(self, node: str, device: str = "d1") -> Path: ...
 
@@ -32,7 +32,7 @@ class Target(Nodes, Protocol):
 
 
 class Faults:
-    """is_whole: whether the cluster is whole now; what destroys waits for that with the gate closed."""
+    """is_whole: Returns whether the cluster has converged. Destructive faults pause the clients and wait for that."""
 
     def __init__(
         self,
@@ -55,14 +55,14 @@ class Faults:
         if splitting is not None:
             self._mild += Links(splitting, target.nodes, self._random, self._log).kinds
         self.calm_s = 0.0
-        """Spent waiting with the gate closed."""
+        """The time for which the clients were paused."""
 
     @property
     def log(self) -> list[str]:
         return self._log.lines
 
     def run(self, is_over: threading.Event) -> None:
-        """Fault after fault; everything is as it should be at the end, but for what was destroyed."""
+        """Injects faults until the run is over. All transient faults are undone by then."""
         destructive = [self._disk_emptied, self._database_lost]
         next_s = time.monotonic() + self._destroys_every_s / 2
         while not is_over.is_set():
@@ -74,7 +74,7 @@ class Faults:
             is_over.wait(self._random.uniform(0.1, 1.0))
 
     def _byte_flipped(self, is_over: threading.Event) -> None:
-        """In one copy of an object of which three good ones are there."""
+        """Flips a byte in one replica of an object that has three intact replicas."""
         found = [
             copies
             for copies in self._target.disks().objects()
@@ -108,7 +108,7 @@ class Faults:
         self._destroy(f"database of {database} on {place} lost", lambda: away(path))
 
     def _destroy(self, what: str, act: Callable[[], None]) -> None:
-        """With nobody writing and every copy in its place, for the copies that are left must be enough."""
+        """Destroys data once writes are paused and every replica is on its primary, so that enough replicas remain."""
         began_s = time.monotonic()
         with self._gate.closed():
             while not self._is_whole():
@@ -123,7 +123,7 @@ class Faults:
 
 
 def flip(path: Path, position: int) -> None:
-    """Change one byte of a file in place, as a bad disk would."""
+    """Changes one byte of a file in place, as a bad drive would."""
     with path.open("r+b") as file:
         file.seek(position)
         byte = file.read(1)
@@ -133,14 +133,14 @@ def flip(path: Path, position: int) -> None:
 
 
 def empty(device: Path) -> None:
-    """In one step per directory: others may be writing there at this very moment."""
+    """Empties a drive with one rename per directory, because servers may be writing there."""
     for name in sorted(os.listdir(device)):
         if not name.startswith("lost-"):
             away(device / name)
 
 
 def away(path: Path) -> None:
-    """Out of the sight of every server, on the same file system."""
+    """Moves a path to a directory on the same file system that no server reads."""
     device = next(parent for parent in (path, *path.parents) if parent.parent.parent.name == "nodes")
     graveyard = device.parent.parent.parent / "lost"
     graveyard.mkdir(exist_ok=True)

@@ -1,12 +1,12 @@
-"""What may be there, by what clients were told. Pure: operations go in, contents that are allowed come out.
+"""Computes the states that a history of client operations allows. Pure.
 
-Every write has a timestamp of the proxy's clock that lies between its start and its end, as the client saw them; the
-newest wins, on every copy, for good. So of two writes that did not overlap the later one wins, and of two that did
-either may. A write that was not acknowledged may have happened, now or whenever a copy of it comes to light, or never.
+Every write gets a timestamp from the proxy's clock that lies between its start and its end as the client saw them. The
+newest write wins permanently on every replica. Of two writes that did not overlap, the later one therefore wins; of two
+that did, either may. An unacknowledged write may take effect immediately, whenever a replica of it reappears, or never.
 
-A read during the run may be old, for the cluster is eventually consistent; but it must be whole, and be something that
-was written to this name before the read ended. What is there at the end must be a write that no acknowledged one
-certainly overtook.
+A read during the run may be stale, because the cluster is eventually consistent. It must still be complete, and must
+return a body that was written to this name before the read ended. The final state must be that of a write which no
+acknowledged write certainly superseded.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from enum import Enum
 from tests.support.final_check import ABSENT
 
 NO_END = math.inf
-"""End of a request whose client went away without an answer, while the request may still wait somewhere."""
+"""The end time of a request that its client abandoned without a response, and that may still be pending."""
 
 
 class Kind(Enum):
@@ -29,7 +29,7 @@ class Kind(Enum):
 
 
 class Fate(Enum):
-    """What the answer means."""
+    """The meaning of a write's response."""
 
     DONE = "acknowledged"
     OPEN = "may have happened"
@@ -37,8 +37,13 @@ class Fate(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """start_s, end_s: monotonic. contents: ETags it may have written: one, but for a copy that was not acknowledged.
-    meta: the value it gave to the metadata. status: 0 without an answer."""
+    """One write.
+
+    start_s, end_s: Monotonic times.
+    contents: The ETags that it may have written. Only an unacknowledged copy has more than one.
+    meta: The metadata value that it set.
+    status: The status, or 0 without a response.
+    """
 
     kind: Kind
     contents: frozenset[str]
@@ -59,7 +64,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """Of a whole answer. etag: of the bytes that came, ABSENT for 404."""
+    """A read with a complete response. etag: The ETag of the received bytes, or ABSENT for 404."""
 
     etag: str
     start_s: float
@@ -70,26 +75,28 @@ class Read:
 
 
 def candidates(writes: Iterable[Write], kinds: Sequence[Kind] = (Kind.PUT, Kind.DELETE)) -> list[Write]:
-    """The writes of these kinds that may be the newest: those that no acknowledged one surely came after."""
+    """Returns the writes of these kinds that no acknowledged write certainly followed. Any of them may be the
+    newest."""
     writes = [write for write in writes if write.kind in kinds]
     done = [write for write in writes if write.fate is Fate.DONE]
     return [write for write in writes if not any(write.is_surely_before(other) for other in done)]
 
 
 def allowed_at_end(writes: Sequence[Write]) -> frozenset[str]:
-    """ETags that may be there when everything has come to rest, ABSENT among them when nothing may be there."""
+    """Returns the ETags that are allowed after convergence, including ABSENT if the object may not exist."""
     found: set[str] = set()
     for write in candidates(writes):
         found |= write.contents if write.kind is Kind.PUT else {ABSENT}
     if not any(write.fate is Fate.DONE for write in writes if write.kind is not Kind.POST):
-        found.add(ABSENT)  # As before the first write.
+        found.add(ABSENT)  # The initial state.
     return frozenset(found)
 
 
 def allowed_meta(writes: Sequence[Write], etag: str) -> frozenset[str]:
-    """Values that the metadata of an object with this content may have at the end.
+    """Returns the metadata values that an object with this body may have at the end.
 
-    A PUT sets it, and a POST that is newer sets it again."""
+    A PUT sets the value, and a newer POST replaces it.
+    """
     puts = [write for write in candidates(writes) if write.kind is Kind.PUT and etag in write.contents]
     found: set[str] = set()
     for put in puts:
@@ -101,7 +108,7 @@ def allowed_meta(writes: Sequence[Write], etag: str) -> frozenset[str]:
 
 
 def wrong_reads(writes: Sequence[Write], reads: Iterable[Read]) -> list[Read]:
-    """Reads of what was never written, or not yet: torn, of another object, or of the future."""
+    """Returns the reads of a body that was not written before they ended: torn, of another object or of the future."""
     begun: dict[str, float] = {}
     for write in writes:
         for etag in write.contents if write.kind is Kind.PUT else ():

@@ -1,4 +1,4 @@
-"""A soak on a cluster of its own: four nodes on loopback, with every daemon at short intervals."""
+"""Runs the soak test on a new cluster of four nodes on loopback, with every daemon at short intervals."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def soak_on_loopback(
 
 
 def configure(set_: Callable[..., None]) -> None:
-    """set_: as Cluster.configure."""
+    """Shortens the daemons' intervals. set_ has the signature of Cluster.configure."""
     for daemon, interval in _INTERVALS.items():
         set_(daemon, "interval", interval, kind=daemon.partition("-")[0])
     set_("container-updater", "tell_again_after", 2, kind="container")
@@ -44,7 +44,7 @@ def configure(set_: Callable[..., None]) -> None:
 
 
 class _Target(OneDirectory):
-    """Everything the soak wants of a Cluster."""
+    """Adapts a Cluster to the interface that the soak test needs."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster)

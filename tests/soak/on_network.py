@@ -1,7 +1,7 @@
-"""A soak on a network of its own: four machines, each with a proxy and every daemon, whose links are cut now and then.
+"""Runs the soak test on a private network of four nodes, each with a proxy and every daemon, and cuts their links.
 
-Only where namespaces can be made (tests/support/namespaces.py). A request goes to the proxy of a machine by chance,
-from that machine itself: what its client hears is what somebody on that side of a split hears.
+It requires network namespaces (tests/support/namespaces.py). Each request is sent from a random node to that node's own
+proxy, so its client sees what a client on that side of a network partition would see.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def soak_on_network(
 
 
 class _Target(NetworkCluster):
-    """Everything the soak wants of a NetworkCluster."""
+    """Adapts a NetworkCluster to the interface that the soak test needs."""
 
     def log_in(self, seed: int) -> None:
         self._random = random.Random(f"{seed}/proxies")

@@ -1,7 +1,7 @@
-"""Faults that pass: nodes killed and frozen, links cut, clocks moved. Each is undone when it has lasted long enough.
+"""Transient faults: killed and frozen nodes, cut links and skewed clocks. Each is undone after its duration.
 
-Processes, Links and Clocks each have kinds, of which one after the other may happen. Something of Links may happen
-while something of another does.
+Processes, Links and Clocks each offer several kinds of fault, which occur one at a time. A fault of Links may overlap
+with a fault of another group.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from contextlib import AbstractContextManager, ExitStack, suppress
 from typing import Protocol
 
 Fault = Callable[[threading.Event], None]
-"""Returns when it is over, which is soon after the event has come."""
+"""Injects a fault and returns when it is over. Setting the event ends it early."""
 STORAGE_ROLES = ("object-server", "container-server", "account-server")
 LONGEST_S = 4.0
 _CLOCKS_APART_S = 10
-"""Of proxies: so much is promised to do no harm."""
+"""The clock difference between proxies that objstore guarantees to tolerate."""
 
 
 class Log:
-    """What was done, with its time. say: hears each line, too."""
+    """A timestamped log of faults. say: Also receives each line."""
 
     def __init__(self, say: Callable[[str], None] = lambda text: None) -> None:
         self._say = say
@@ -38,7 +38,7 @@ class Log:
 
 
 class Nodes(Protocol):
-    """A cluster whose processes can be hurt."""
+    """A cluster whose processes can be killed and frozen."""
 
     nodes: list[str]
 
@@ -59,17 +59,17 @@ class Splitting(Protocol):
     nodes: list[str]
 
     def split(self, *sides: Sequence[str]) -> AbstractContextManager[None]:
-        """Nobody of one side hears anybody of another inside the block."""
+        """Drops all packets between different sides for the duration of the block."""
 
     def deaf(self, node: str, to: Sequence[str]) -> AbstractContextManager[None]:
-        """What these nodes send to it never arrives; what it sends does."""
+        """Drops the packets that the nodes in `to` send to `node`. The other direction still works."""
 
 
 class Timed(Nodes, Protocol):
-    """A cluster whose nodes have clocks of their own."""
+    """A cluster whose nodes have separate clocks."""
 
     def set_clock(self, node: str, ahead_s: int) -> None:
-        """By how much it is wrong from its next start on."""
+        """Sets the node's clock offset, which applies from its next start."""
 
 
 def one_after_another(kinds: Sequence[Fault], chance: random.Random, is_over: threading.Event) -> None:
@@ -83,8 +83,11 @@ def _last(chance: random.Random, is_over: threading.Event, longest_s: float) -> 
 
 
 class Processes:
-    """victims: nodes that may be hurt; the proxies of all may be. longest_s: of a fault, without the time that a node
-    needs to start."""
+    """Process faults.
+
+    victims: The nodes that may be affected. The proxy of any node may be affected too.
+    longest_s: The maximum duration of a fault, excluding a node's start-up time.
+    """
 
     def __init__(
         self, target: Nodes, victims: Sequence[str], chance: random.Random, log: Log, longest_s: float = LONGEST_S
@@ -133,7 +136,7 @@ class Processes:
         self._frozen(f"{node} {role}", self._target.freeze(node, role), is_over)
 
     def _proxy_frozen(self, is_over: threading.Event) -> None:
-        """What it knows is old when it goes on, in the middle of a request."""
+        """Freezes a proxy, which later resumes in the middle of a request with outdated state."""
         pids = self._target.pids(role="proxy-server")
         if pids:
             pid = self._random.choice(pids)
@@ -165,7 +168,7 @@ class Processes:
 
 
 class Links:
-    """victims: nodes that may be cut off from others."""
+    """Link faults. victims: The nodes that may be cut off from others."""
 
     def __init__(
         self,
@@ -208,7 +211,7 @@ class Links:
         self._log(f"{node} is heard again")
 
     def _pair(self) -> tuple[str, list[str]]:
-        """A victim and some others."""
+        """Chooses a victim and some other nodes."""
         node = self._random.choice(self._victims)
         others = [other for other in self._splitting.nodes if other != node]
         return node, self._random.sample(others, self._random.randint(1, len(others)))
@@ -223,7 +226,7 @@ class Clocks:
         self.kinds: list[Fault] = [self._moved]
 
     def _moved(self, is_over: threading.Event) -> None:
-        """Started again with another time: it is not right before that is chosen for it."""
+        """Restarts a node with a new clock offset, which lasts until another one is chosen."""
         node, ahead_s = self._random.choice(self._victims), self._random.choice((-1, 0, 1)) * _CLOCKS_APART_S // 2
         self._log(f"kill -9 of {node}, whose clock will be {ahead_s:+} s wrong")
         self._target.set_clock(node, ahead_s)

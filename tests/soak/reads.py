@@ -1,13 +1,14 @@
-"""Whether clients of a real cluster are told what cannot be, while faults come and go.
+"""Checks a real cluster for linearizability violations under transient faults.
 
-Clients and judge are those of the simulator (tests/sim/conversation.py, judge.py). Here links are really cut, processes
-frozen for longer than anybody waits for them, nodes killed and clocks wrong, and a link is cut while a process is hurt.
-Disks keep what they have. Several conversations go on at once, each in an account of its own and by two proxies.
+The clients and the checker are those of the simulator (tests/sim/conversation.py, judge.py). Here links are really cut,
+processes are frozen for longer than any timeout, nodes are killed and clocks are skewed. A link fault can coincide with
+a process fault. Drives keep their data. Several conversations run concurrently, each in its own account and through two
+proxies.
 
-As a rule one node is hurt, so that a majority of all copies is always well. With more victims 503 is a right answer,
-but a wrong 200 is no more right than before.
+By default one node is affected, so a majority of the replicas is always healthy. With more victims, 503 is a correct
+response, but a wrong 200 is still a violation.
 
-The seed decides what is asked and what goes wrong; how it falls together is the machine's.
+The seed determines the requests and the faults, but their interleaving depends on the machine.
 """
 
 from __future__ import annotations
@@ -34,21 +35,21 @@ from tests.support.network_cluster import Machine, NetworkCluster
 
 NODES = ("n1", "n2", "n3", "n4")
 AT_ONCE = 16
-"""Conversations."""
+"""The number of concurrent conversations."""
 _USER = "judge:judge"
 _NODE_TIMEOUT_S = 3
-"""The longest that proxies wait for a storage server, so that a fault need not last long to last longer."""
+"""The proxies' timeout for storage servers. It is short, so that short faults exceed it."""
 _FAULTS_S = 12.0
 _ANSWER_S = 20.0
-"""Then a client gives up, and knows nothing."""
+"""After this time a client gives up, and the outcome is unknown."""
 
 
 class Over(Exception):
-    """Clients end in the middle of what they were about to do."""
+    """Stops the clients in the middle of their workload."""
 
 
 class Proxies:
-    """Two machines as a Site of conversation.py. account: its name."""
+    """A Site of conversation.py that consists of two nodes. account: The account's name."""
 
     def __init__(self, machines: Sequence[Machine], account: str, is_over: threading.Event) -> None:
         self._machines = machines
@@ -87,7 +88,7 @@ class Proxies:
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """A conversation that has ended. wrong: answers that cannot be."""
+    """A finished conversation. wrong: Its violations."""
 
     told: Sequence[Operation]
     wrong: Sequence[Violation]
@@ -96,7 +97,8 @@ class Judged:
 def judge_reads(
     directory: Path, seconds: float, seed: int, say: Callable[[str], None] = lambda text: None, *, victim_count: int = 1
 ) -> Outcome:
-    """victim_count: nodes that may be hurt, also at once. With one of them two of three copies are always well."""
+    """victim_count: The number of nodes that may be faulty, even at once. With one, two of three replicas stay
+    healthy."""
     is_over = threading.Event()
 
     def chance(of: str) -> random.Random:
@@ -119,7 +121,7 @@ def judge_reads(
         talking = [pool.submit(group.run) for group in groups]
         hurting = [pool.submit(one_after_another, of_nodes, chance("what hurts nodes"), is_over)]
         hurting += [pool.submit(one_after_another, of_links, chance("what hurts links"), is_over)]
-        with suppress(KeyboardInterrupt):  # What was told until then is judged, too.
+        with suppress(KeyboardInterrupt):  # The history so far is still checked.
             wait([*talking, *hurting], seconds, FIRST_EXCEPTION)
         is_over.set()
         for each in hurting:
@@ -136,7 +138,7 @@ def _configure(template: Cluster) -> None:
 
 
 class Group:
-    """A few clients, who have one conversation after the other. name: tells their accounts from those of others."""
+    """A few clients that run one conversation after another. name: Distinguishes their accounts from other groups'."""
 
     def __init__(
         self, cluster: NetworkCluster, chance: random.Random, name: str, log: Log, is_over: threading.Event
@@ -149,7 +151,7 @@ class Group:
         self._judged: list[Judged] = []
 
     def begin(self) -> None:
-        """The next conversation: its containers are there when this returns. Raises Over."""
+        """Starts the next conversation and creates its containers. Raises Over."""
         machines = [self._cluster.through(node) for node in self._random.sample(self._cluster.nodes, 2)]
         site = Proxies(machines, f"AUTH_{self._name}-{len(self._judged)}", self._is_over)
         self._conversation = Conversation(site, self._random.getrandbits(32))
@@ -177,7 +179,7 @@ class Group:
 
 
 def _report(seed: int, judged: Sequence[Judged], log: Sequence[str]) -> str:
-    """log: of faults, with what was found meanwhile."""
+    """log: The log of faults, including the violations found meanwhile."""
     statuses = Counter(each.status for conversation in judged for each in conversation.told)
     answers = ", ".join(f"{count} {status or 'no answer'}" for status, count in sorted(statuses.items()))
     wrong = [each for each in judged if each.wrong]

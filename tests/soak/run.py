@@ -1,4 +1,4 @@
-"""The phases of a soak: clients and faults for some time, then no faults, then everything as clients were told."""
+"""The phases of a soak test: clients with faults, then convergence without faults, then a check against the history."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from tests.support.healing import Site
 
 CLIENTS = 4
 QUIET_S = 600.0
-"""How long the cluster may take to come to rest on a machine that is busy with other things."""
+"""How long the cluster may take to converge on a busy machine."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """problems: none if all is well. report: for people."""
+    """problems: Empty if the run passed. report: A human-readable summary."""
 
     problems: list[str]
     report: str
@@ -36,7 +36,7 @@ def soak(
     splitting: Splitting | None = None,
     say: Callable[[str], None] = lambda text: None,
 ) -> Outcome:
-    """site, target: the same running cluster, with its daemons. ask: as a client does."""
+    """site, target: The same running cluster, with its daemons. ask: Sends a client's request."""
     journal, gate = Journal(), Gate()
     for container in (*CONTAINERS, SEGMENTS):
         status, _, body = site.request("PUT", f"/{container}")
@@ -57,7 +57,7 @@ def soak(
     began_s = time.monotonic()
     for thread in (*threads, faulty):
         thread.start()
-    # Time in which nobody may write does not count.
+    # Time during which the clients are paused does not count.
     while (time.monotonic() - began_s - faults.calm_s) < seconds and not any(map(_has_failed, (*threads, faulty))):
         time.sleep(0.1)
     is_over.set()
@@ -74,7 +74,7 @@ def soak(
 
 
 class _Thread(threading.Thread):
-    """One whose exception is a finding."""
+    """A thread whose exception is reported as a problem."""
 
     def __init__(self, function: Callable[[threading.Event], None], is_over: threading.Event) -> None:
         super().__init__()
@@ -103,7 +103,7 @@ def _expected(journal: Journal) -> dict[str, dict[str, frozenset[str]]]:
 
 
 def _at_rest(problems: Callable[[], list[Problem]], say: Callable[[str], None]) -> list[Problem]:
-    """What is wrong when the daemons have had their time: nothing, if all is well."""
+    """Waits for the daemons to converge, and returns the problems that remain."""
     began_s = told_s = time.monotonic()
     while True:
         left = problems()
@@ -123,7 +123,7 @@ def _wrong_reads(journal: Journal) -> Iterator[tuple[Key, history.Read]]:
 
 
 def _wrong_metadata(journal: Journal, site: Site) -> list[str]:
-    """Every copy has the same files by now: any answer will do."""
+    """Checks the metadata. All replicas have the same files by now, so any replica's response will do."""
     found = []
     for container, names in _expected(journal).items():
         for name, allowed in names.items():
