@@ -1,1 +1,1 @@
-"""The browser console in a real Chromium, used as a person uses it: by what stands on buttons, links and fields."""
+"""Tests of the browser console in a real Chromium, driven as a user would drive it: by visible labels."""

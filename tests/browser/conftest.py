@@ -1,4 +1,4 @@
-"""One cluster with its console for all tests here, and one Chromium, in which each test begins as somebody new."""
+"""One cluster with its console and one Chromium for all tests here. Each test starts with a new session."""
 
 import sys
 from contextlib import contextmanager

@@ -1,5 +1,5 @@
-"""Somebody in front of a browser. All is found as a person or a screen reader finds it, by text and by labels, and
-waited for; nobody knows a class or an id of the page."""
+"""A simulated browser user. It finds and waits for elements by text and labels, as a person or a screen reader does,
+and never by class or id."""
 
 from __future__ import annotations
 

@@ -1,10 +1,11 @@
-"""Pictures of the console's pages, to be looked at after a change of them, and for documentation:
+"""Takes screenshots of the console's pages, for review after a change and for the documentation:
 
     python -m tests.browser.pictures FOLDER [PAGE ...]
     python -m tests.browser.pictures --doc
 
-Each page on a phone, a laptop and a large screen, light and dark: FOLDER/<page>-<width>-<light|dark>.png. PAGE: only
-these. --doc: those that the README and doc/ show, where they lie. Needs Chromium, as tests/browser does.
+Each page is captured for a phone, a laptop and a large screen, in light and dark mode, as
+FOLDER/<page>-<width>-<light|dark>.png. PAGE selects pages. --doc updates the images of the README and doc/ in place.
+Requires Chromium.
 """
 
 from __future__ import annotations

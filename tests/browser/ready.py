@@ -1,9 +1,9 @@
-"""How long the console takes until somebody can log in, with nothing in the browser's cache:
+"""Measures how long the console takes to show its login form with an empty browser cache:
 
     python -m tests.browser.ready [LOADS]
 
-Prints milliseconds from the request for the page: the median of all loads, the quickest and the slowest; and how much
-came in how many answers. Needs Chromium, as tests/browser does.
+Prints the median, minimum and maximum milliseconds from the page request, and the size and number of the responses.
+Requires Chromium.
 """
 
 from __future__ import annotations

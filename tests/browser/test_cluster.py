@@ -1,4 +1,4 @@
-"""The cluster in the console: for its administrators, and for nobody else."""
+"""The console's cluster page, which only cluster administrators may see."""
 
 import re
 import time

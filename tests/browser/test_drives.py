@@ -1,4 +1,4 @@
-"""Drives in the console: added and drained after a look at the plan, and watched until they are empty."""
+"""Adding and draining drives in the console: the plan is shown first, and progress until the drive is empty."""
 
 import pytest
 

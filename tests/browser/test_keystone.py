@@ -1,4 +1,4 @@
-"""The console of a cluster whose users are Keystone's."""
+"""The console of a cluster whose users are in Keystone."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A cluster of several machines in the console of one: a node joins, gets a drive, and is missed when it is gone."""
+"""The console of a multi-machine cluster: a node joins, gets a drive, and is reported when it fails."""
 
 import re
 

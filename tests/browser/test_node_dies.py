@@ -1,4 +1,4 @@
-"""Somebody uploads, and a storage node dies: they need not notice."""
+"""An upload through the console is unaffected when a storage node dies."""
 
 import hashlib
 

@@ -1,4 +1,4 @@
-"""One object in the console: what it looks like, what is known of it, its versions, and links to it."""
+"""The console's view of one object: its preview, metadata, versions and links."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""The pages themselves: very long lists, every screen, the keyboard, and what no page may do."""
+"""Properties of all pages: very long lists, screen sizes, keyboard use and security restrictions."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""QR codes of the console, read by another program."""
+"""The console's QR codes, decoded by an independent program."""
 
 import subprocess
 

@@ -1,4 +1,4 @@
-"""A drive in the console that another one takes over from, watched until that one has everything."""
+"""Replacing a drive in the console, with progress shown until the new drive has all the data."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Users and access keys in the console, as who administers the cluster changes them."""
+"""Managing users and access keys in the console as a cluster administrator."""
 
 import json
 

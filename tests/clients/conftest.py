@@ -1,4 +1,4 @@
-"""One cluster for the tests of this directory that hurt nobody, and the clients."""
+"""The clients, and one cluster that is shared by the tests in this directory that inject no faults."""
 
 import pytest
 

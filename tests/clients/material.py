@@ -1,4 +1,4 @@
-"""What the clients upload: real files, a large one, and names that have broken other stores."""
+"""The data that the clients upload: real files, one large file, and names that have broken other stores."""
 
 from __future__ import annotations
 

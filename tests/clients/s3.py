@@ -1,6 +1,6 @@
-"""Commands that speak S3, each as a user configures it: upload, list, download and remove a tree of files.
+"""S3 command-line clients, configured as a user would, that upload, list, download and remove a tree of files.
 
-None of them may look for credentials elsewhere than in what it is given here: some would ask the machine's host.
+Each must use only the credentials given here, because some would otherwise query the host's metadata service.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""One node of OpenStack Swift from PyPI, run as a peer and nothing else: a proxy with container sync and tempauth, the
-three servers over one device, and the container-sync daemon. Nobody looks into its files.
+"""One node of OpenStack Swift from PyPI, run only as a black-box peer: a proxy with container sync and tempauth, the
+three servers on one drive, and the container-sync daemon.
 
-It reads /etc/swift, whatever it is told: it runs in a mount namespace of its own, where /etc is a copy with its
-configuration in it. So this wants root.
+Swift always reads /etc/swift, so it runs in its own mount namespace with a copy of /etc that has its configuration.
+This requires root.
 """
 
 from __future__ import annotations

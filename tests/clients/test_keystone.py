@@ -1,4 +1,4 @@
-"""A client that logs in to Keystone by itself, and finds the store in its catalogue: rclone, unmodified."""
+"""An unmodified rclone logs in to Keystone and finds the store in the service catalog."""
 
 import os
 import subprocess

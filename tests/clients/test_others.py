@@ -1,4 +1,4 @@
-"""Clients that others wrote: duplicity's swift backend, libcloud's Cloud Files driver, a browser."""
+"""Third-party Swift clients: duplicity's swift backend, libcloud's Cloud Files driver and a browser."""
 
 import functools
 import hashlib

@@ -1,4 +1,4 @@
-"""The alert rules of etc/prometheus by promtool, and a real Prometheus that scrapes a real cluster."""
+"""The alert rules in etc/prometheus, checked by promtool, and a real Prometheus that scrapes a real cluster."""
 
 import json
 import re

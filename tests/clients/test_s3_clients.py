@@ -1,4 +1,4 @@
-"""Clients that others wrote, through the S3 API. The long tier kills a storage node in mid-upload."""
+"""Third-party clients of the S3 API. The long tier kills a storage node in mid-upload."""
 
 import json
 import os

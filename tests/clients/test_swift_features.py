@@ -1,4 +1,4 @@
-"""What `swift`, rclone and curl make of large objects, temporary URLs, metadata, copies, forms and CORS."""
+"""Large objects, temporary URLs, metadata, copies, forms and CORS, as used by `swift`, rclone and curl."""
 
 import hashlib
 import hmac

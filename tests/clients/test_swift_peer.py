@@ -1,4 +1,4 @@
-"""Container sync with OpenStack Swift itself, both ways: what one wrote the other has."""
+"""Container sync with OpenStack Swift itself, in both directions."""
 
 import json
 

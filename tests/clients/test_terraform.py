@@ -1,8 +1,9 @@
-"""Terraform: a bucket with all its settings, and the state in another one, behind its lock.
+"""Terraform manages a bucket with all its settings, and keeps its locked state in another bucket.
 
-Terraform is no package of Debian, and its licence is not for everybody: who has it runs this, nobody gets it installed.
-Nor is the provider hashicorp/aws downloaded. It is taken from where Terraform looks for copies of providers, or from
-the directory that OBJSTORE_TERRAFORM_PLUGINS names; conda-forge's terraform-provider-aws has one, PREFIX/plugins.
+Terraform is not a Debian package and its licence does not suit everyone, so this test runs only where it is already
+installed. The provider hashicorp/aws is not downloaded either. It is taken from Terraform's local provider mirrors, or
+from the directory that OBJSTORE_TERRAFORM_PLUGINS names, such as PREFIX/plugins of conda-forge's
+terraform-provider-aws.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Runs in a Python that has boto3: ENDPOINT FOLDER, keys in the environment. What programs do with it."""
+"""Exercises typical uses of boto3. Runs in a Python with boto3, with ENDPOINT FOLDER and keys in the environment."""
 
 import hashlib
 import json

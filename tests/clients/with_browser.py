@@ -1,8 +1,11 @@
-"""Runs in a Python that has selenium: a headless Chromium at pages of ours. Reads JSON, prints JSON.
+"""Drives a headless Chromium over the cluster's pages. Runs in a Python with selenium; reads and prints JSON.
 
-In: {chromium, chromedriver, profile, file, form, site, elsewhere: URLs}. Out: what the browser saw of each:
-"uploaded": the URL where sending the form ended; "listing": the names on the listing page; "first": the text of the
-page behind its first link; "scripts": what the page of another origin could read.
+The input has chromium, chromedriver, profile, file, and the URLs form, site and elsewhere. The output has:
+
+    uploaded   the URL at which the form submission ended
+    listing    the names on the listing page
+    first      the text of the page behind its first link
+    scripts    what a page of another origin could read
 """
 
 import json

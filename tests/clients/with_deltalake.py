@@ -1,4 +1,4 @@
-"""Runs in a Python that has deltalake: BUCKET, with keys and endpoint in the environment. The life of a Delta table."""
+"""Exercises a Delta table. Runs in a Python with deltalake, with BUCKET and keys and endpoint in the environment."""
 
 import sys
 

@@ -1,7 +1,7 @@
-"""Runs in a Python that has apache-libcloud: STORAGE_URL AUTH_URL USER KEY FOLDER. What its Cloud Files driver does.
+"""Exercises libcloud's Cloud Files driver. Runs in a Python with apache-libcloud: STORAGE_URL AUTH_URL USER KEY FOLDER.
 
-The storage URL is given because the driver does not find it in answers of version 1.0; its multipart upload and its
-upload of plain iterators compare the MD5 of nothing (3.8), whatever the server is, and are left out.
+The storage URL is passed because the driver does not find it in version 1.0 auth responses. Its multipart upload and
+its upload of plain iterators are omitted, because in 3.8 they compare the MD5 of empty data with any server.
 """
 
 import io

@@ -1,4 +1,4 @@
-"""Runs in a Python that has minio: ADDRESS ACCESS SECRET FOLDER. What programs do with MinIO's SDK."""
+"""Exercises typical uses of MinIO's SDK. Runs in a Python with minio: ADDRESS ACCESS SECRET FOLDER."""
 
 import hashlib
 import io

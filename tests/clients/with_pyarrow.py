@@ -1,4 +1,4 @@
-"""Runs in a Python that has pyarrow: ADDRESS ACCESS SECRET. A data set in Parquet, written and read by pieces."""
+"""Writes a Parquet data set and reads it in pieces. Runs in a Python with pyarrow: ADDRESS ACCESS SECRET."""
 
 import sys
 

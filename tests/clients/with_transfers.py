@@ -1,6 +1,7 @@
 """Runs in a Python that has boto3: make|up|names|down|remove BUCKET [FOLDER], endpoint and keys in the environment.
 
-A tree goes up or comes back by boto3's transfer manager: several files at a time, large ones in parts."""
+It uploads or downloads a tree with boto3's transfer manager: several files at a time, and large ones in parts.
+"""
 
 import sys
 from pathlib import Path

@@ -1,7 +1,7 @@
-"""Who may connect to the storage servers and the rsync daemon of a node: machines in network namespaces, by address.
+"""Address-based admission to a node's storage servers and rsync daemon, tested with hosts in network namespaces.
 
-Where namespaces cannot be made the tests are skipped and say why; the rules alone are
-unit/cluster/local/test_peer_allowlist.py.
+The tests are skipped with a reason where namespaces cannot be created. unit/cluster/local/test_peer_allowlist.py tests
+the rules alone.
 """
 
 from __future__ import annotations

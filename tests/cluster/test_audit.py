@@ -1,4 +1,4 @@
-"""Objects that rot on their disks, in a cluster that runs as a newcomer's does: found, set aside, and made good."""
+"""Corrupt objects in a cluster with default settings are detected, quarantined and restored."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""One machine with four drives, of which one hangs, is slow or fails: everything goes on with the other three."""
+"""One of a machine's four drives hangs, is slow or fails, and service continues on the other three."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""A strong cluster with one available policy says so, to clients of both APIs and to its operator."""
+"""A `strong` cluster with one `available` policy reports that to clients of both APIs and to its operator."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Two clusters that are synced to each other come to hold the same, through crashes of both sides."""
+"""Two clusters that sync to each other converge, despite crashes on both sides."""
 
 import json
 

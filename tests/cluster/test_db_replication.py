@@ -1,6 +1,6 @@
-"""A cluster whose account and container databases heal: nodes away, files damaged or gone, handoffs, deleted accounts.
+"""Repair of account and container databases after node outages, damaged or lost files, handoffs and deleted accounts.
 
-What counts is what each replica says when it is asked directly, and what lies on the disks at the end.
+The tests check the direct response of each replica, and the final contents of the drives.
 """
 
 from __future__ import annotations

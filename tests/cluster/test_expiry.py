@@ -1,4 +1,4 @@
-"""Objects that are to go at a time: gone from listings and disks, whoever is down meanwhile, and nothing besides."""
+"""Expired objects, and only those, leave listings and drives, even if nodes are down meanwhile."""
 
 import glob
 import json

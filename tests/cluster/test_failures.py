@@ -1,7 +1,7 @@
-"""A whole cluster while storage nodes die, freeze and come back, and while bytes rot: what a client sees.
+"""The client's view of a cluster while storage nodes die, freeze and return, and while data is corrupted.
 
-Reads and writes go on with one node of three gone, nothing
-acknowledged is lost, a broken copy is never handed out as a whole one.
+Reads and writes continue with one of three nodes down. No acknowledged write is lost, and a corrupt replica is never
+served as intact.
 """
 
 from __future__ import annotations

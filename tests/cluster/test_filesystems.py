@@ -1,4 +1,4 @@
-"""The object engine on each file system it is promised for: its whole suites, run once more on a fresh mount."""
+"""Runs the object engine's test suites on a fresh mount of each supported file system."""
 
 import os
 import subprocess

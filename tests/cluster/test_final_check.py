@@ -1,4 +1,4 @@
-"""tests/support/final_check.py can fail: every kind of harm, done by hand, is found and named for what it is."""
+"""tests/support/final_check.py detects and correctly names every kind of deliberately injected damage."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Machines that become one cluster by themselves: real processes, each on a loopback address of its own."""
+"""Machines that join to form one cluster, as real processes with one loopback address each."""
 
 from __future__ import annotations
 

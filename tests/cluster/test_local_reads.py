@@ -1,4 +1,4 @@
-"""A proxy reads small objects from the drives of its own machine (peers/local/objects.py), and asks for all others."""
+"""A proxy reads small objects directly from its own node's drives (peers/local/objects.py), and requests all others."""
 
 import pytest
 

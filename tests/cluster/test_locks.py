@@ -1,4 +1,5 @@
-"""Objects as locks: clients take turns by creating and deleting one, while nodes die. Never do two hold it."""
+"""Objects as locks: clients acquire and release a lock by creating and deleting it while nodes die. Two never hold
+it."""
 
 from __future__ import annotations
 

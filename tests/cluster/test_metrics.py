@@ -1,4 +1,4 @@
-"""/metrics of real processes: several workers are one server, whatever becomes of them; only operators are answered."""
+"""/metrics of real processes: workers report as one server, even across restarts, and only operators have access."""
 
 import os
 import re

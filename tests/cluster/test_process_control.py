@@ -1,4 +1,4 @@
-"""objstore-init: real processes started, asked about and ended by their pid files."""
+"""objstore-init starts, queries and stops real processes by their pid files."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Two halves of a cluster make the same container with different policies: afterwards everything is in one of them."""
+"""Both sides of a partition create a container with different policies. All objects end up in one policy."""
 
 import glob
 

@@ -1,4 +1,4 @@
-"""Commands that administer a running cluster from anywhere, by the address of its console."""
+"""Commands that administer a running cluster remotely, through its console."""
 
 import json
 

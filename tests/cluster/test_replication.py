@@ -1,7 +1,7 @@
-"""A cluster that heals: disks emptied, nodes away through every kind of change, handoffs, and deletes that stay done.
+"""Repair after emptied drives, node outages during every kind of change, and handoffs. Deletions stay in effect.
 
-Every test is run with rsync and in-band, over real processes; what counts is what lies on the disks at the end. Where
-rsync is not there and cannot be installed the tests with it are skipped, and say so.
+Every test runs on real processes, once with rsync and once with ssync, and checks the final contents of the drives. The
+rsync variants are skipped with a reason if rsync is missing and cannot be installed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The rsync daemon that `objstore up` runs: what another node may bring, and what nobody may do. Needs rsync."""
+"""The rsync daemon of `objstore up`: the transfers that it accepts and the access that it denies. Requires rsync."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is set through the Swift API, as S3 clients of a real cluster meet it: quotas, and shared containers."""
+"""Quotas and shared containers that are set through the Swift API, as S3 clients of a real cluster see them."""
 
 import time
 

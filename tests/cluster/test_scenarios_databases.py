@@ -1,5 +1,5 @@
-"""Account and container databases that are missing, cut, garbage or somebody else's; containers deleted and made anew
-while nodes are away: rows, counts and totals are right again after rounds of passes."""
+"""Account and container databases that are missing, truncated, garbage or foreign, and containers that are deleted and
+recreated while nodes are down. Rows, counts and totals are correct again after rounds of passes."""
 
 from __future__ import annotations
 

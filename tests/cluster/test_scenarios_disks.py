@@ -1,4 +1,4 @@
-"""Disks that are emptied, exchanged, swapped, pulled, full or broken, on a cluster that heals by rounds of passes."""
+"""Drives that are emptied, replaced, swapped, pulled, full or broken, in a cluster that rounds of passes repair."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Daemons and rsync that die by SIGKILL in the middle of their work: nothing is lost, and the next pass ends it."""
+"""Daemons and rsync are killed with SIGKILL in mid-work. Nothing is lost, and the next pass completes the work."""
 
 from __future__ import annotations
 

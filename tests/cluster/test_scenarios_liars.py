@@ -1,6 +1,8 @@
-"""A peer that lies: in the place of one node's servers stands one that says what it likes. The others refuse it, and go
-on; when the node is back everything heals. The lies of single answers are tables of unit tests (test_db_liars.py,
-test_replicate_lies.py); here whole processes hear them."""
+"""A misbehaving peer replaces one node's servers. The others reject its responses and continue.
+
+The cluster converges when the node returns. Unit tests cover individual invalid responses (test_db_liars.py,
+test_replicate_lies.py); here real processes receive them.
+"""
 
 from __future__ import annotations
 

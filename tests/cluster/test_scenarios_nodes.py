@@ -1,7 +1,7 @@
-"""Nodes and single servers that are away, in every order: after rounds of passes the whole cluster is as it should be.
+"""Outages of nodes and single servers, in every order. The cluster converges after rounds of passes.
 
-One cluster for all, without daemons of its own: each scenario has its container, and ends with the final check of
-everything (tests/support/final_check.py).
+All scenarios share one cluster without daemons. Each has its own container and ends with the final check of the whole
+cluster (tests/support/final_check.py).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Links that are cut, both ways or one way, while clients of every side go on: four machines in network namespaces.
+"""Links are cut in one or both directions while clients on every side continue, on four nodes in network namespaces.
 
-Each has a proxy of its own. Where namespaces cannot be made the tests are skipped and say why; partitions by killed
-processes are then those of test_reconcile.py and test_scenarios_nodes.py.
+Each node has its own proxy. The tests are skipped with a reason where namespaces cannot be created. test_reconcile.py
+and test_scenarios_nodes.py then still cover partitions, by killing processes.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""The soak of tests/soak: clients and faults at random, and afterwards everything as clients were told.
+"""A short run of tests/soak: random clients and faults, followed by a check against the clients' history.
 
-Longer, or again with the seed of a failure: python -m tests.soak [--mix reads] --seconds N --seed S
+To run longer or to repeat a failure: python -m tests.soak [--mix reads] --seconds N --seed S
 """
 
 import random

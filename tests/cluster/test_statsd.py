@@ -1,4 +1,4 @@
-"""What a StatsD server hears of real processes: the proxy, storage servers, daemons."""
+"""The StatsD metrics that real proxies, storage servers and daemons send."""
 
 import pytest
 

@@ -1,8 +1,8 @@
 """The systemd units in etc/systemd: their commands start, work and stop under the units' own restrictions.
 
-A whole node lives once, every command run as its unit says but for paths and ports; then each unit has a test that says
-how it went. The servers listen on all addresses, as by default, in a network without other machines; where that cannot
-be made (only root can), on loopback.
+A whole node runs once, with every command started as its unit specifies except for paths and ports. One test per unit
+then reports the result. The servers listen on all addresses, as by default, in an isolated network. Without root, that
+network cannot be created and they listen on loopback.
 """
 
 from __future__ import annotations

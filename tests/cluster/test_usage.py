@@ -1,4 +1,4 @@
-"""Parts count as their bucket's, and only once, wherever a size or a count is shown."""
+"""The parts of multipart uploads count towards their bucket exactly once, wherever a size or a count is shown."""
 
 import itertools
 import json

@@ -1,4 +1,4 @@
-"""tests/support/warm.py: commands that are forked behave as those with a command line of their own."""
+"""tests/support/warm.py: forked commands behave like commands that are started normally."""
 
 import signal
 import subprocess

@@ -1,11 +1,11 @@
-"""The client of the black-box suite. It hides nothing: one request, one answer, every header as it came.
+"""The client of the black-box suite. It sends one request per call and returns every response header unchanged.
 
     c = owner.new_container({"X-Container-Meta-A": "b"})
-    owner.put(c, "ünï cödé", body=b"x")                  parts are text and are quoted here
-    owner.get(f"{c}/o?multipart-manifest=get")           one piece stands as it is in the request line
-    swift.anonymous.get(c)                               somebody else asks for the same
+    owner.put(c, "ünï cödé", body=b"x")                  separate parts are text and are quoted here
+    owner.get(f"{c}/o?multipart-manifest=get")           a single string is sent as it is
+    swift.anonymous.get(c)                               the same request from another client
 
-It knows the Swift API and nothing of the server. Everybody asks for the account of `owner` unless told another.
+It knows only the Swift API, not the server. Every client addresses the account of `owner` by default.
 """
 
 from __future__ import annotations
@@ -284,7 +284,7 @@ class User:
 
 
 def etag_of(answer: Answer) -> str:
-    """The ETag, quoted or not (A3.12)."""
+    """The ETag, quoted or not."""
     return answer.headers["etag"].strip('"')
 
 

@@ -1,4 +1,4 @@
-"""A cluster configured as the recorded one was, and a recorded conversation played against it."""
+"""A cluster that is configured like the recorded one, and the replay of a recorded conversation against it."""
 
 from __future__ import annotations
 

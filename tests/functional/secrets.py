@@ -1,7 +1,7 @@
-"""What must be in no log and in no error: the tokens, keys and signatures that the suite itself sends.
+"""The tokens, keys and signatures that the suite sends, which must not appear in any log or error.
 
-The client (api.py) notes them as they go out, looks for them in every answer that is an error, and the fixture of our
-own cluster looks for all of them in its logs at the end of the run.
+The client (api.py) records them and searches every error response for them. The fixture of our own cluster searches its
+logs for all of them at the end of the run.
 """
 
 from __future__ import annotations

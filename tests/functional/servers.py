@@ -1,4 +1,4 @@
-"""Single account, container and object servers over one set of devices, started by their own commands."""
+"""Single account, container and object servers on one set of drives, started by their own commands."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who may do what, as the API tells it (doc/api.md), and whether requests are answered so."""
+"""The access report (doc/api.md), and whether real requests are authorized as it reports."""
 
 import pytest
 

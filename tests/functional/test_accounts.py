@@ -1,4 +1,4 @@
-"""Accounts: rows A1.1, A1.4, A1.5 and what every answer carries (A5.22)."""
+"""Account operations, and the headers that every response carries."""
 
 import itertools
 import json

@@ -1,4 +1,4 @@
-"""Who may do what by the ACLs of containers: row A2.6."""
+"""Access control by container ACLs."""
 
 import pytest
 

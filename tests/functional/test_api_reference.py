@@ -1,9 +1,10 @@
-"""The public API reference, operation by operation: every response header that it names for one, with its value.
+"""Checks every response header that the public API reference names for each operation, with its value.
 
-One account, container and set of objects have all that can be set at once. Source: the object-store part of the OpenAPI
-description of OpenStack's APIs (gtema/openstack-openapi, specs/object-store/v1.yaml, made from the API reference of
-docs.openstack.org) and excerpts of the reference itself. Not here: X-Timestamp and X-Symlink-Target of answers to PUT,
-POST and DELETE of objects, which the description lists and the recorded Swift does not send (tests/vectors).
+One account, one container and one set of objects have every setting that can be combined. Source: the object-store part
+of the OpenAPI description of OpenStack's APIs (gtema/openstack-openapi, specs/object-store/v1.yaml, generated from the
+API reference at docs.openstack.org) and excerpts of the reference itself. X-Timestamp and X-Symlink-Target in responses
+to object PUT, POST and DELETE are omitted: the description lists them, but the recorded Swift does not send them
+(tests/vectors).
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Names of buckets are unique in a cluster, whoever asks for one at the same time."""
+"""Bucket names are unique in a cluster, even when clients claim one concurrently."""
 
 import http.client
 from concurrent.futures import ThreadPoolExecutor

@@ -1,4 +1,4 @@
-"""Conditions of writes, through all filters: they are about what a reader of the same name is told."""
+"""Conditional writes through all filters. A condition refers to what a read of the same name returns."""
 
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,4 +1,4 @@
-"""Containers: rows A2.1, A2.2, A2.4, A2.5."""
+"""Container operations."""
 
 from urllib.parse import quote
 

@@ -1,4 +1,4 @@
-"""Copies: row A3.8."""
+"""Server-side copies."""
 
 from urllib.parse import quote
 

@@ -1,5 +1,4 @@
-"""What an endpoint says of itself, and what every request meets first: rows A5.9, A5.10, A5.14, A5.15, A5.18, A5.22,
-A5.23."""
+"""An endpoint's description of itself, and the handling that is common to all requests."""
 
 import socket
 

@@ -1,4 +1,4 @@
-"""Dynamic large objects, from outside: row A4.6."""
+"""Black-box tests of dynamic large objects."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Every recorded client conversation again, against a cluster that encrypts: no client notices."""
+"""Replays every recorded client conversation against an encrypting cluster. Clients see no difference."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Objects that end: row A3.9."""
+"""Expiring objects."""
 
 import time
 

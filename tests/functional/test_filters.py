@@ -1,7 +1,7 @@
-"""Filters that are off until configured, by themselves and with others: a cluster that has them all, and encrypts.
+"""The optional filters, alone and in combination, in an encrypting cluster that has them all.
 
-What only operators set (read-only, rates of an account) is set as their tools do, on the storage servers that
-/endpoints names. What these filters do with odd input: tests/unit/middleware.
+Operator-only settings (read-only, account rate limits) are set as operator tools set them, on the storage servers that
+/endpoints names. tests/unit/middleware covers unusual input to these filters.
 """
 
 import hmac

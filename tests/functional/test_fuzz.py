@@ -1,7 +1,7 @@
-"""Anything that is a request, at the real thing: it is answered, never with a 5xx of a failure, within a second of the
-proxy's CPU, and the proxy does not grow by 50 MiB.
+"""Fuzzes a real cluster. Every request gets a response that is not an internal error, within a second of the proxy's
+CPU time, and the proxy grows by less than 50 MiB.
 
-The examples are the same at every run, but for the `long` test, whose are new ones.
+The examples are the same in every run, except in the `long` test, which generates new ones.
 """
 
 import http.client

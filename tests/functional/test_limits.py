@@ -1,4 +1,4 @@
-"""Limits, minus and plus one: rows A3.3, A5.17. What they are is asked of the endpoint."""
+"""Values just below and just above each limit. The limits are read from the endpoint."""
 
 from urllib.parse import quote
 

@@ -1,4 +1,4 @@
-"""Listings of accounts and containers in their three forms: rows A1.2, A1.3, A2.3."""
+"""Account and container listings in their three formats."""
 
 from xml.etree import ElementTree
 

@@ -1,4 +1,4 @@
-"""Objects: rows A3.1 to A3.5, A3.10, A3.11."""
+"""Object operations."""
 
 import http.client
 

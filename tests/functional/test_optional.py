@@ -1,5 +1,7 @@
-"""What an endpoint may have (asked of /info): ETags in quotes (A3.12), accounts as host names (A5.7), read-only
-accounts and names that are checked are in tests/unit/middleware."""
+"""Optional features that /info announces: quoted ETags, and accounts as host names.
+
+tests/unit/middleware covers read-only accounts and name checks.
+"""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Two features at once: what each promises still holds beside the other (rows A3.8 to A5.6)."""
+"""Pairs of features. Each keeps its guarantees in combination with the other."""
 
 import base64
 import hmac

@@ -1,4 +1,4 @@
-"""Conditions and ranges: rows A3.6 and A3.7."""
+"""Conditional requests and ranges."""
 
 import pytest
 

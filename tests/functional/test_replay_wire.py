@@ -1,7 +1,7 @@
-"""Every recorded conversation between servers: our servers as the ones asked, our proxy as the one who asks.
+"""Replays every recorded conversation between servers, with our servers as receivers and our proxy as the sender.
 
-One test per recorded operation. Operations stand on each other, so that each module-wide fixture plays all of them in
-the order of the recording and the tests look at their share.
+There is one test per recorded operation. Operations depend on each other, so each module-wide fixture plays all of them
+in the recorded order, and each test checks its own part.
 """
 
 import dataclasses

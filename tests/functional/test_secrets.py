@@ -1,5 +1,7 @@
-"""Secrets are planted wherever a client may say one, in requests that succeed and in requests that fail; the answers
-are looked at here and by the client, the logs at the end of the run (conftest)."""
+"""Plants secrets wherever a client can send one, in successful and failing requests.
+
+This module and the client search the responses for them, and conftest.py searches the logs at the end of the run.
+"""
 
 import hmac
 import time

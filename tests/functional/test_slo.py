@@ -1,4 +1,4 @@
-"""Static large objects, from outside: rows A4.1 to A4.5."""
+"""Black-box tests of static large objects."""
 
 import base64
 import hashlib

@@ -1,4 +1,4 @@
-"""Links, from outside: rows A4.9 and A4.10."""
+"""Black-box tests of symlinks."""
 
 import pytest
 

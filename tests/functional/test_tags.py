@@ -1,4 +1,4 @@
-"""Tags of objects and containers by the Storage API (doc/api.md): who may see and change them."""
+"""Object and container tags in the Swift API (doc/api.md), and the permissions to read and change them."""
 
 import pytest
 

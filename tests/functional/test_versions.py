@@ -1,4 +1,4 @@
-"""Versions of objects, from outside: rows A4.7 and A4.8."""
+"""Black-box tests of object versioning."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Sites and browsers: static web (A5.4) and CORS (A2.8)."""
+"""Static websites and CORS."""
 
 import hmac
 import time

@@ -1,1 +1,1 @@
-"""objstore installed in the ways that users and developers have, each time from a copy of the checkout."""
+"""Tests of the ways in which users and developers install objstore, each from a copy of the checkout."""

@@ -1,4 +1,4 @@
-"""Copies of this checkout, whose files and environments a test may change; and the Pythons of this machine."""
+"""Copies of this checkout, whose files and environments a test may change, and the installed Python versions."""
 
 from __future__ import annotations
 

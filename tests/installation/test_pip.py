@@ -1,4 +1,4 @@
-"""`pip install` of the package into an empty environment, and a cluster by what that has, from any directory."""
+"""Installs the package into an empty environment with pip, and runs a cluster from it in any directory."""
 
 import subprocess
 import sys

@@ -1,1 +1,1 @@
-"""What later releases keep: names in people's scripts and files, directories, the protocol between nodes."""
+"""Tests of backward compatibility: names in scripts and files, cluster directories, and the protocol between nodes."""

@@ -1,4 +1,4 @@
-"""Adds what is new in this checkout to kept.txt, or what another release has, by the Python of its environment:
+"""Adds the new names of this checkout to kept.txt, or those of another release, given its environment's Python:
 
 python -m tests.promises [CHECKOUT/.venv/bin/python]
 """

@@ -1,7 +1,7 @@
-"""What a cluster answers, as lines of JSON: asked by one release, compared by later ones.
+"""A cluster's responses as lines of JSON, which one release records and later releases are compared with.
 
-A line is a question (as whom, of which port, what) and the answer. Of an error or redirection only the status is kept,
-and of headers those that do not change from request to request.
+Each line has a request (the user, the port and the request itself) and its response. For errors and redirects only the
+status is kept. Headers are kept only if they do not change between requests.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Directories of earlier releases (tests/vectors/directories): how one is made, opened and compared.
+"""Creates, opens and compares the cluster directories of earlier releases (tests/vectors/directories).
 
     python -m tests.promises.directories COMMIT       writes COMMIT.tar.xz and COMMIT.jsonl
 
-That release makes a cluster and fills it (everything.py), everything is killed, and the directory is packed. Then it
-opens the directory itself, and what it answers when its daemons have nothing left to do is what later releases answer.
+That release creates and fills a cluster (everything.py), all its processes are killed, and the directory is packed. The
+release then reopens the directory. Its responses after the daemons have converged are the reference for later releases.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""One of everything that a cluster can hold: fill(), fill_configured(), then leave_undone() what daemons would do."""
+"""Stores one of everything in a cluster: fill(), fill_configured(), then leave_undone() for pending daemon work."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""kept.txt: all that releases have offered (surface.py), a line each. It only grows."""
+"""kept.txt lists everything that any release has offered (surface.py), one item per line. It only grows."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Earlier releases, taken from git and installed as their users do: by their own bin/objstore."""
+"""Earlier releases, checked out from git and installed as their users do, with their own bin/objstore."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A directory made by an earlier release opens whole: it answers as it did there, and takes more."""
+"""A directory of an earlier release opens completely, gives the same responses and accepts new data."""
 
 import time
 

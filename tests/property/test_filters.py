@@ -1,4 +1,4 @@
-"""Whatever a client sends to a filter: it is understood or refused with a 4xx, and nothing that is cut is stored."""
+"""Any input to a filter is either understood or refused with a 4xx, and truncated data is never stored."""
 
 import io
 import json

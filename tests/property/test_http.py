@@ -1,4 +1,4 @@
-"""The sans-IO readers of http/: however the bytes are cut into pieces, the same events; truncated, never whole."""
+"""The sans-IO readers of http/ give the same events however the input is split, and never accept truncated input."""
 
 import string
 

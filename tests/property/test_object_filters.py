@@ -1,5 +1,5 @@
-"""Whatever a client says to the filters for large objects, links and versions, and whatever they find stored: there is
-an answer, never a failure."""
+"""The large object, symlink and versioning filters respond without an internal error to any request and stored
+state."""
 
 from urllib.parse import quote
 

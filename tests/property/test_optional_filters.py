@@ -1,5 +1,5 @@
-"""Filters that are off until configured, and what reads a connection's first line: any host, name and destination is
-understood or refused with a 4xx (a host that nobody can look up, 503), within a second and in bounded memory."""
+"""The optional filters and the PROXY line parser handle any host, name and destination within a second and in bounded
+memory. The input is understood or refused with a 4xx, or with 503 if a host cannot be resolved."""
 
 import pytest
 from hypothesis import HealthCheck, given, settings

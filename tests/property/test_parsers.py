@@ -1,8 +1,8 @@
-"""Every parser that a client reaches: any input is understood or refused in the one way it says; nothing takes a second
-of CPU, and memory does not grow by 50 MiB.
+"""Every parser that a client can reach either accepts its input or rejects it in its documented way, within a second of
+CPU time and 50 MiB of memory.
 
-Heads and framing: test_http. Archives, forms, links, lists of names: test_filters. Whole requests: test_object_filters,
-and tests/functional/test_fuzz.py over the real thing.
+test_http covers heads and framing, and test_filters covers archives, forms, links and lists of names.
+test_object_filters and tests/functional/test_fuzz.py cover whole requests, the latter against a real cluster.
 """
 
 import json
@@ -167,7 +167,7 @@ def test_manifests_that_are_stored(body):
 
 @pytest.mark.parametrize("unit", [b"[", b'{"a":', b"[[", b'[{"path":', b'"', b"\\", b"[1,", b"1", b"-", b" ", b"\x00"])
 def test_a_manifest_of_eight_mebibytes_is_judged_within_a_second(unit):
-    """The largest body there is (formats, max_manifest_size)."""
+    """The largest body that is parsed, as max_manifest_size allows it."""
     with bounds.a_second(), pytest.raises((client_manifest.NotAManifest, client_manifest.BadEntries)):
         client_manifest.parse(unit * ((8 << 20) // len(unit)), "/c/own", 1000)
 

@@ -1,4 +1,5 @@
-"""Plans under any sequence of changes of drives: what moves, what stays together, and that a plan is only a plan."""
+"""Plans under any sequence of drive changes: which replicas move, how they are placed, and that planning changes
+nothing."""
 
 from __future__ import annotations
 

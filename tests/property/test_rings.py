@@ -1,4 +1,4 @@
-"""Rings under any sequence of changes: what a rebalance promises, and what several of them reach."""
+"""Rings under any sequence of changes: the guarantees of one rebalance, and the state that several converge to."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""What the S3 API parses: any input is understood or refused as S3 refuses, within a second of CPU; nothing of it
-reaches the Storage API before it is known to be right."""
+"""The S3 parsers accept any input or refuse it as S3 does, within a second of CPU time. Nothing reaches the Swift API
+before it is validated."""
 
 import io
 import time

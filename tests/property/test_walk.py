@@ -1,4 +1,4 @@
-"""Pages out of the index are what a naive listing of sorted names gives."""
+"""Listing pages from the index equal a naive listing of the sorted names."""
 
 import json
 import sqlite3

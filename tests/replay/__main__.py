@@ -1,8 +1,8 @@
-"""`python -m tests.replay FOLDER ENDPOINT`: every case of a folder against any endpoint, reported case by case.
+"""`python -m tests.replay FOLDER ENDPOINT` replays every case of a folder against any endpoint and reports each.
 
 Example: python -m tests.replay tests/vectors/http http://127.0.0.1:8080 --only A3.6,copy,obj-put-empty
-Those of S3 clients as well: python -m tests.replay tests/vectors/s3 http://127.0.0.1:8080 --only buckets
-Exit codes: 0 every case passed or was skipped, 1 some failed, 2 the arguments or the endpoint are of no use.
+For S3 cases: python -m tests.replay tests/vectors/s3 http://127.0.0.1:8080 --only buckets
+Exit codes: 0 every case passed or was skipped; 1 some failed; 2 the arguments or the endpoint are unusable.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""A raw-socket HTTP/1.x client that sends what it is told, right or wrong, and keeps what it sees.
+"""A raw-socket HTTP/1.x client that sends requests as given, even malformed ones, and records the responses.
 
-One connection per request. Independent of objstore.http on purpose: recorded targets and headers may be malformed, a
-body may wait for 100 Continue or go as one chunk, and the answer's framing is itself under test.
+It uses one connection per request and is deliberately independent of objstore.http. Recorded targets and headers may be
+malformed, a body may wait for 100 Continue or be sent as one chunk, and the response's framing is itself under test.
 """
 
 from __future__ import annotations

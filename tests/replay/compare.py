@@ -1,7 +1,8 @@
-"""What differs between a recorded answer and the one that came, as sentences.
+"""Describes the differences between a recorded and an actual response.
 
-Header names are compared without case or order; values literally but for `<volatile>` ones. Bodies of JSON and XML are
-compared parsed, so that their spacing (and then their Content-Length) may differ; everything else byte by byte.
+Header names are compared regardless of case and order. Values are compared literally, except for `<volatile>` ones.
+JSON and XML bodies are compared after parsing, so their spacing and Content-Length may differ. Other bodies are
+compared byte by byte.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Placeholders: `{name}` is expanded in what is sent and expected, `<name>` matches what is volatile in an answer.
+"""Placeholders: `{name}` is expanded in requests and expectations, and `<name>` matches a volatile part of a response.
 
-Text may hold raw bytes (`{byte:ff}`): they travel through str as surrogate escapes, see to_bytes.
+Text may contain raw bytes (`{byte:ff}`), which are represented in str as surrogate escapes; see to_bytes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Runs a case against a target: sends its steps in order and collects what differs."""
+"""Runs a case against a target: sends its steps in order and collects the differences."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is not compared, and why: quirks.toml (answers we give otherwise) and scope.toml (features not built yet)."""
+"""Exclusions with their reasons: quirks.toml (deliberately different responses) and scope.toml (missing features)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The endpoint under test and its users: tokens, account names, and accounts emptied before each case."""
+"""The endpoint under test and its users, with their tokens and accounts. Accounts are emptied before each case."""
 
 from __future__ import annotations
 

@@ -2,7 +2,8 @@
 
 Example: python -m tests.s3 http://127.0.0.1:8080 --access admin:admin --secret KEY -k checksums
          python -m tests.s3 --minio /usr/local/bin/minio      starts that program, and checks the recorded differences
-Options that it does not know go to pytest, whose exit codes it has.
+
+Unknown options are passed to pytest, and the exit code is pytest's.
 """
 
 from __future__ import annotations

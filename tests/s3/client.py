@@ -1,8 +1,8 @@
-"""A client of one S3 endpoint that hides nothing: one request, one answer, every header as it came.
+"""A client of one S3 endpoint. It sends one request per call and returns every response header unchanged.
 
 main.put("/photos/a", b"x", {"x-amz-acl": "private"})
 main.get("/photos", list_type=2, prefix="a/b")            parameters are text and are encoded here
-main.ask("GET", "/photos/a%2Fb?versionId=x")              a target stands as it is in the request line
+main.ask("GET", "/photos/a%2Fb?versionId=x")              the target is sent as it is
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""The endpoint of the suite: a cluster of ours by default, any other by options.
+"""The endpoint of the suite: an objstore cluster by default, or any other endpoint that the options name.
 
     pytest tests/s3                                                     starts a cluster for the whole run
     python -m tests.s3 http://host:port --access KEY --secret SECRET    the same for another endpoint
     python -m tests.s3 --minio PROGRAM                                  the same for a MinIO that it starts
 
-main may make buckets; alt is a user of another account, nobody is anonymous.
+The client `main` may create buckets, `alt` is a user of another account, and `nobody` is anonymous.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What an endpoint serves of S3: every operation of AWS's API is asked for, and some headers that carry a meaning.
+"""Probes an endpoint's S3 support with every operation of AWS's API and with some significant headers.
 
-test_coverage.py makes doc/s3-coverage.md of it.
+test_coverage.py generates doc/s3-coverage.md from the results.
 """
 
 from __future__ import annotations

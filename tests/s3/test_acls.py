@@ -1,6 +1,6 @@
-"""ACLs of buckets and objects, who owns what, and blocked public access.
+"""Bucket and object ACLs, ownership, and blocked public access.
 
-Buckets are made with x-amz-object-ownership: ObjectWriter, without which AWS takes no ACLs.
+Buckets are created with x-amz-object-ownership: ObjectWriter, without which AWS accepts no ACLs.
 """
 
 import pytest

@@ -1,4 +1,4 @@
-"""Many clients do the same to one key at the same time: each hears of his own success, and one of them is the last."""
+"""Many clients perform the same operation on one key concurrently. Each succeeds, and one of them wins."""
 
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import md5

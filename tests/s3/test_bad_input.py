@@ -1,4 +1,4 @@
-"""What no client should send: each has a clear error, and nothing is stored."""
+"""Invalid requests get a clear error and store nothing."""
 
 import hashlib
 import socket

@@ -1,4 +1,4 @@
-"""Checksums: Content-MD5 and the five of x-amz-checksum-…, in a header or behind the body."""
+"""Content-MD5 and the five x-amz-checksum-… algorithms, in a header or a trailer."""
 
 import hashlib
 import zlib

@@ -1,4 +1,4 @@
-"""Bodies in signed chunks (STREAMING-AWS4-HMAC-SHA256-PAYLOAD): whole, or nothing is stored."""
+"""Bodies in signed chunks (STREAMING-AWS4-HMAC-SHA256-PAYLOAD) are stored completely or not at all."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""CopyObject: what is copied, what is said anew, and who may."""
+"""CopyObject: copied and replaced attributes, and permissions."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""CORS: preflights and answers for pages of other origins."""
+"""CORS preflights and responses for pages of other origins."""
 
 import pytest
 

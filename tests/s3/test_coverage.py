@@ -1,4 +1,4 @@
-"""Every operation of S3 is served, or refused without a trace; doc/s3-coverage.md says which."""
+"""Every S3 operation is either served or refused without side effects, as doc/s3-coverage.md states."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Buckets named by the host: http://bucket.s3.example.com/key."""
+"""Virtual-hosted addressing: http://bucket.s3.example.com/key."""
 
 from dataclasses import replace
 

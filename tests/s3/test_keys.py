@@ -1,4 +1,4 @@
-"""Keys: up to 1,024 bytes of UTF-8, whatever they spell."""
+"""Keys may be any UTF-8 text of up to 1,024 bytes."""
 
 from urllib.parse import unquote_plus
 

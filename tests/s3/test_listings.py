@@ -1,4 +1,4 @@
-"""ListObjects and ListObjectsV2 against a model of a few lines: every page, for every way to ask."""
+"""Compares every page of ListObjects and ListObjectsV2 with a small model, for every combination of parameters."""
 
 import itertools
 from urllib.parse import unquote_plus

@@ -1,4 +1,4 @@
-"""Multipart uploads: parts, what is made of them, and what is refused."""
+"""Multipart uploads: parts, completion and invalid requests."""
 
 from base64 import b64encode
 from hashlib import md5

@@ -1,4 +1,4 @@
-"""Bucket policies: what each action, principal, resource and condition lets somebody do, and which are refused."""
+"""Bucket policies: the effect of each action, principal, resource and condition, and invalid policies."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Temporary keys: who may have them, what they may do, and what a policy leaves of that."""
+"""Temporary credentials: who can obtain them, what they allow, and how a session policy restricts them."""
 
 import json
 import time

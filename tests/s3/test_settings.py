@@ -1,4 +1,4 @@
-"""What Terraform's aws_s3_bucket reads of a new bucket: each setting says that nobody has made it."""
+"""The settings that Terraform's aws_s3_bucket reads from a new bucket. Each is reported as not configured."""
 
 import pytest
 

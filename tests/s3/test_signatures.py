@@ -1,4 +1,4 @@
-"""Who asks: signatures of version 4 in a header and in a URL, and everything that is wrong with one."""
+"""Version 4 signatures in a header and in a URL, and every way in which one can be invalid."""
 
 import time
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Versions of objects: histories of one key, as S3 lists and uncovers them; and lists of objects to delete."""
+"""Object versions: listing and restoring the history of a key, and deleting lists of objects."""
 
 import hashlib
 from base64 import b64encode

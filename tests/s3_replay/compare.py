@@ -1,7 +1,7 @@
-"""What differs between a recorded answer of S3 and the one that came, as sentences.
+"""Describes the differences between a recorded and an actual S3 response.
 
-More headers may come than are listed, and more plain elements of XML. Elements that repeat by nature must be exactly
-those that are listed, in order, but for those of a multiple deletion, which have none.
+A response may have additional headers and additional plain XML elements. Repeatable elements must be exactly the listed
+ones, in order. The results of a multi-object delete may be in any order.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Plays a recorded conversation against an endpoint: sends its steps in order and collects what differs."""
+"""Replays a recorded conversation against an endpoint: sends its steps in order and collects the differences."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What the placeholders of a recorded conversation stand for, and texts that are compared with them.
+"""The values of a recorded conversation's placeholders, and the comparison of texts that contain them.
 
-Most are known before a request is sent: names of buckets, digests of what was sent. Those that the server chooses
-(`{version1}`, `{upload1}`, `{token1}`, `{etag1}`) are set by the first answer in which they stand.
+Most values, such as bucket names and digests, are known before a request is sent. Values that the server chooses
+(`{version1}`, `{upload1}`, `{token1}`, `{etag1}`) are bound by the first response that contains them.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 One policy wins, and the container reconciler moves the objects of the other policy to it.
 
 No object expires in this scenario, because of a known defect. An object that expires in the winning policy gets a
-tombstone at its expiry time. That tombstone hides a write to the other policy that was made between the object's
-creation and its expiry.
+tombstone at its expiry time. That tombstone also hides what was written to its name in the other policy before
+the expiry time (doc/known-limits.md).
 """
 
 from __future__ import annotations

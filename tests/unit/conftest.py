@@ -1,4 +1,4 @@
-"""What unit tests of several packages share."""
+"""Fixtures shared by the unit tests of several packages."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""core/http/accept.py: RFC 9110 section 12.5.1, and what a reference system answered (acct-accept-*, list-accept-*)."""
+"""core/http/accept.py: RFC 9110 section 12.5.1, and the reference's responses (acct-accept-*, list-accept-*)."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""authz/swift_acl.py: what a reference system answered (acl-*, acct-acl-*)."""
+"""authz/swift_acl.py, compared with the reference's responses (acl-*, acct-acl-*)."""
 
 import pytest
 

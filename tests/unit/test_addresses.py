@@ -1,4 +1,4 @@
-"""runtime/net/resolver.py: what a name stands for, and how long each address is tried."""
+"""runtime/net/resolver.py: name resolution, and how long each address is tried."""
 
 import socket
 

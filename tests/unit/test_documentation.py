@@ -1,4 +1,4 @@
-"""Documentation as a reader follows it: links lead somewhere, and every page for operators can be found."""
+"""Checks of the documentation: links resolve, and every page for operators is reachable."""
 
 import re
 from pathlib import Path

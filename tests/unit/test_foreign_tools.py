@@ -1,5 +1,7 @@
-"""What others bring along works on us: filters written with WebOb in an operator's pipeline, and the xattr library on
-our disks. Our own request path uses neither (doc/decisions/0009)."""
+"""Third-party tools work with objstore: WebOb filters in an operator's pipeline, and the xattr library on its drives.
+
+objstore's own request path uses neither (doc/decisions/0009).
+"""
 
 from __future__ import annotations
 

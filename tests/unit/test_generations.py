@@ -1,4 +1,4 @@
-"""runtime/shared_memory/generations.py: what one worker changes, all workers see."""
+"""runtime/shared_memory/generations.py: all workers see a change that one of them makes."""
 
 import os
 

@@ -1,8 +1,8 @@
-"""Peers that lie × the daemons that ask them: each lie is refused as a value, is said, and costs nobody anything.
+"""Misbehaving peers against every daemon. Each invalid response is rejected as a value and reported, and does no harm.
 
-What is no answer at all (WIRE) is put before every question of every daemon. Below come the lies that are answers: each
-daemon's own. More of them stand where the daemon's tests are: test_replicate_lies, test_db_liars, test_ssync,
-test_expire, test_reconcile, test_discovery.
+The malformed responses (WIRE) are tried for every request of every daemon. Well-formed but false responses follow, for
+each daemon separately. The daemons' own tests have more: test_replicate_lies, test_db_liars, test_ssync, test_expire,
+test_reconcile and test_discovery.
 """
 
 import json

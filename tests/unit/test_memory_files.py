@@ -1,4 +1,4 @@
-"""Where bin/runtests has tests keep their files."""
+"""The directory in which bin/runtests lets tests keep their files."""
 
 import tempfile
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""etc/prometheus and etc/grafana: they ask only for metrics and labels that there are, and name pages that help."""
+"""etc/prometheus and etc/grafana use only metrics and labels that exist, and name relevant pages of the manual."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""tests/support/no_orphans.py: whatever ends a run of the tests, none of its processes goes on."""
+"""tests/support/no_orphans.py: no process of a test run survives it, however the run ends."""
 
 import signal
 import subprocess

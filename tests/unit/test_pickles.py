@@ -1,4 +1,4 @@
-"""core/pickles.py: what it admits, what it refuses (threats: pickle in memcache, pickled REPLICATE replies)."""
+"""core/pickles.py: accepted and refused pickles. Memcached values and REPLICATE responses could otherwise run code."""
 
 import array
 import os

@@ -1,4 +1,4 @@
-"""What bin/lock has written into requirements/ fits pyproject.toml, and names all that an installation takes."""
+"""The files that bin/lock writes to requirements/ match pyproject.toml and list everything that gets installed."""
 
 import re
 import sys

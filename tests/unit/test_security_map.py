@@ -1,4 +1,4 @@
-"""doc/security-tests.md names tests; they exist."""
+"""Every test that doc/security-tests.md names exists."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""config/settings.py: every problem of a section is found, nothing stops at the first."""
+"""config/settings.py reports every problem of a section instead of stopping at the first."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""A store that does one thing after the other is never accused, whatever is asked, and whichever answers are lost."""
+"""The checker never reports a violation for a sequential store, whatever the requests and the lost responses."""
 
 import random
 

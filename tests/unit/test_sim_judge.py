@@ -1,4 +1,4 @@
-"""tests/sim/judge.py: what clients were told, and what of it cannot be, with the operations that show it."""
+"""tests/sim/judge.py finds impossible responses and reports the operations that prove each violation."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""tests/sim/register.py: small histories that an order explains, and others; the same is found by trying all orders."""
+"""tests/sim/register.py on small linearizable and non-linearizable histories, compared with trying all orders."""
 
 import random
 

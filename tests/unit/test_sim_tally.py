@@ -1,4 +1,4 @@
-"""tests/sim/tally.py: runs that hold, and violations by kind and faults, with an example of each."""
+"""tests/sim/tally.py: passing runs, and violations by kind and fault set, with an example of each."""
 
 from tests.sim.tally import Tally
 

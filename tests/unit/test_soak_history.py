@@ -1,4 +1,4 @@
-"""tests/soak/history.py: what may be there by what clients were told, and that the checker can fail."""
+"""tests/soak/history.py: the states that a history allows, and that the checker can fail."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""core/timestamp.py against the golden values of the formats document (sections 3 and 9)."""
+"""core/timestamp.py against golden values of Swift's timestamp formats."""
 
 import pytest
 from hypothesis import given

@@ -1,7 +1,7 @@
-"""Plays the recorded callers against our account, container and object servers, in time order, and compares.
+"""Replays the recorded requests against our account, container and object servers in time order, and compares.
 
-What our servers send on to each other goes to a sink that answers as the recorded peer did; it is compared with the
-recorded server-to-server requests of the same operation, and those are then played against our servers in their turn.
+Requests that our servers send to each other go to a sink, which responds as the recorded peer did. They are compared
+with the recorded server-to-server requests of the same operation, which are then replayed against our servers in turn.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What recorded operations stand on and the recordings do not show: objects that were uploaded without a tap.
+"""Recreates objects that recorded operations depend on, but whose uploads were not recorded.
 
-Everything that a server needs to have such an object is in its recorded answer to a GET. A name counts as missing when
-it was read with its body and no PUT of it was recorded.
+The recorded response to a GET has everything that a server needs for such an object. An object counts as missing if its
+body was read and no PUT of it was recorded.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What differs between recorded and real messages on the wire, as sentences."""
+"""Describes the differences between recorded and actual messages on the wire."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A server that writes down what our servers send to each other, and answers as the recorded peers did."""
+"""A server that records the requests between our servers, and responds as the recorded peers did."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A byte relay in front of a server, and the requests that went through it."""
+"""A byte relay in front of a server, which records the requests that pass through it."""
 
 from __future__ import annotations
 

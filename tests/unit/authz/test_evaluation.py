@@ -1,4 +1,4 @@
-"""authz/evaluation.py: by which names of S3's policies requests of the Storage API are judged."""
+"""authz/evaluation.py: the S3 policy actions and resources to which Swift API requests map."""
 
 import json
 

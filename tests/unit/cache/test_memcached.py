@@ -1,4 +1,4 @@
-"""cache/memcached.py and cache/placement.py against a server of a page."""
+"""cache/memcached.py and cache/placement.py against a minimal fake server."""
 
 import hashlib
 import os

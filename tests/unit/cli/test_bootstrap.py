@@ -1,4 +1,4 @@
-"""bin/objstore before anything is installed: a copy of it in a checkout that has nothing else."""
+"""bin/objstore before anything is installed, as a copy in an otherwise empty checkout."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""The dispersion tools: names on different partitions, what a report says, and configurations that cannot be used."""
+"""The dispersion tools: sample names in distinct partitions, the report, and invalid configurations."""
 
 import io
 from itertools import islice

@@ -1,4 +1,4 @@
-"""objstore drive and node, run on one node for the drives of another: agents of several nodes serve in this process."""
+"""objstore drive and node, run on one node for the drives of another. The nodes' agents run in this process."""
 
 import pytest
 

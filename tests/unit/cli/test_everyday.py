@@ -1,4 +1,4 @@
-"""The commands for users, as far as they need no cluster: who logs in where, sizes, times, progress, forms."""
+"""The parts of the user commands that need no cluster: login selection, sizes, times, progress and forms."""
 
 import argparse
 import io

@@ -1,4 +1,4 @@
-"""The pipeline that a daemon uses inside its process: what it must have, and what it must not."""
+"""The required and the forbidden filters of a daemon's internal pipeline."""
 
 import pytest
 

@@ -1,4 +1,5 @@
-"""The pipeline of a new cluster, with one filter taken out: what it understood is refused, never taken for plain."""
+"""With one filter removed from the default pipeline, its requests are refused instead of being treated as plain
+ones."""
 
 import dataclasses
 

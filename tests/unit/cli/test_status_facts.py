@@ -1,4 +1,4 @@
-"""What status gathers from a cluster's directory, without any of its processes."""
+"""The state that objstore status collects from the directory of a cluster that is not running."""
 
 import os
 import re

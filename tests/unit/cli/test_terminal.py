@@ -1,4 +1,4 @@
-"""cli/terminal.py: what is typed, or piped in from a file or another system."""
+"""cli/terminal.py: input that is typed, or piped from a file or another system."""
 
 import io
 

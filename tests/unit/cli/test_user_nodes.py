@@ -1,4 +1,4 @@
-"""objstore user on a node among others: every proxy's file says the same, or it is said which does not."""
+"""objstore user in a multi-node cluster updates every proxy's file, or reports the nodes that it missed."""
 
 import pytest
 

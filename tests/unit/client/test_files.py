@@ -1,5 +1,5 @@
-"""Files on both ends: client/transfer/local_tree.py (where uploads come from), landing.py and stretch.py (where
-downloads go)."""
+"""Local files in client/transfer/: the sources of uploads (local_tree.py) and the destinations of downloads
+(download_directory.py, download_range.py)."""
 
 import hashlib
 import os

@@ -1,4 +1,4 @@
-"""client/login.py: questions and answers of every way in."""
+"""client/login.py: the requests and responses of every login method."""
 
 import json
 

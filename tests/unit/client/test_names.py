@@ -1,4 +1,4 @@
-"""Places, names of objects and paths of files: client/location.py, file_names.py, joined.py, large.py. Pure."""
+"""The pure parts of client/: locations, object names, file paths, merging of listings and segments."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""client/session.py and client/account.py against a proxy that is told what to answer: tokens, retries, pages."""
+"""client/session.py and client/account.py against a scripted proxy: tokens, retries and pages."""
 
 import json
 

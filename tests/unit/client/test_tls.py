@@ -1,4 +1,4 @@
-"""client/connections.py over TLS: whose certificate counts (CVE-2013-6396)."""
+"""Certificate verification in client/connections.py (CVE-2013-6396)."""
 
 import pytest
 

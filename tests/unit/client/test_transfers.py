@@ -1,4 +1,4 @@
-"""Uploads and downloads against a cluster that changes, breaks off or lies; and several at once
+"""Uploads and downloads against a cluster that changes, disconnects or misbehaves, and concurrent transfers
 (client/transfer/workers.py)."""
 
 import hashlib

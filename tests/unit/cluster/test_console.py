@@ -1,4 +1,4 @@
-"""The console of a cluster's directory: its file, and how the proxy lets in its pages."""
+"""The console of a cluster directory: its configuration file, and the proxy's CORS settings for its pages."""
 
 import pytest
 

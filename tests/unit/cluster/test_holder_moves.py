@@ -1,4 +1,4 @@
-"""The holder keeps the old replicas of a step in their quorums until the step is complete."""
+"""The ring coordinator keeps the old replicas of a step in their quorums until the step is complete."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Another key for a cluster of three agents, over their real sockets, with nodes and the holder away in the middle."""
+"""Key rotation among three agents over real sockets, with nodes and the coordinator failing in the middle."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""A holder that follows another, broken off at every one of its effects on disk: asked again, it is the holder."""
+"""A takeover of the coordinator role is interrupted at each of its disk effects, and succeeds when repeated."""
 
 import json
 

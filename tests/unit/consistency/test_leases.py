@@ -1,4 +1,4 @@
-"""Who may still go by what was told before."""
+"""consistency/leases.py: which lessees may still use cached info."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Of what a drive has votes, and how one that lost something is known (consistency/sync_state.py)."""
+"""consistency/sync_state.py: the partitions for which a drive is in sync, and the detection of lost data."""
 
 import os
 import shutil

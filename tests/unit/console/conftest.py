@@ -1,4 +1,4 @@
-"""A cluster's directory at rest, and its console, asked with the tokens that its proxy gives."""
+"""The directory of a stopped cluster and its console, called with tokens from its proxy."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Who may see the cluster in the console, and what of it."""
+"""Access to the console's cluster reports, and their contents."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Logging in at Keystone through the console: a page may ask nobody but the console and the proxy."""
+"""Keystone login through the console, because a page may contact only the console and the proxy."""
 
 import json
 

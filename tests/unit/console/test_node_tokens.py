@@ -1,4 +1,4 @@
-"""What the console does to the nodes of a cluster of several machines."""
+"""The console's operations on the nodes of a multi-machine cluster."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Account servers are told of a container at once, never waited for long, and left alone after a failure."""
+"""Account updates are sent immediately and with a short timeout, and a failed server is skipped afterwards."""
 
 import pytest
 

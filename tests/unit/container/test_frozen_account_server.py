@@ -1,4 +1,4 @@
-"""An account server that accepts connections and never answers does not hold container requests."""
+"""An account server that accepts connections but never responds does not block container requests."""
 
 import socket
 import time

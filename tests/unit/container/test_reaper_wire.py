@@ -1,4 +1,4 @@
-"""What a reference's reaper asked of container and account servers, asked of ours: the same answers."""
+"""Our container and account servers give the recorded responses to the requests of the reference's reaper."""
 
 import json
 import re

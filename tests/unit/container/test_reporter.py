@@ -1,4 +1,4 @@
-"""Changed counts reach the account without the updater, and once only."""
+"""Changed counts reach the account exactly once, without the updater."""
 
 import pytest
 

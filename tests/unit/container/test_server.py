@@ -1,4 +1,4 @@
-"""The container server: life of a container, rows, limits, full disks, shard ranges."""
+"""The container server: a container's life cycle, rows, limits, full drives and shard ranges."""
 
 import json
 

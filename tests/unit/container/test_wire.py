@@ -1,6 +1,6 @@
-"""Recorded conversations with a reference system's servers, replayed: what ours answers is the same.
+"""Our container server gives the same responses as the reference's in recorded conversations.
 
-Where the recording has 500 for a malformed request between servers, ours says 400.
+Where the recording has 500 for a malformed request between servers, ours returns 400.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Forms of listings: negotiation, limits, text and XML."""
+"""Listing formats: negotiation, limits, text and XML."""
 
 import xml.etree.ElementTree as ElementTree
 

@@ -1,4 +1,4 @@
-"""Sharing work out over nodes without talking."""
+"""Dividing work among nodes without communication."""
 
 import socket
 

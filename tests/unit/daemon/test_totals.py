@@ -1,4 +1,4 @@
-"""daemon/totals.py: a daemon's sums in daemons.recon never fall."""
+"""daemon/totals.py: a daemon's totals in daemons.recon never decrease."""
 
 import pytest
 

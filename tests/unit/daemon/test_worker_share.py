@@ -1,4 +1,4 @@
-"""daemon/worker_share.py: who does which disk, and what recon tells of several processes."""
+"""daemon/worker_share.py: the assignment of drives to workers, and their merged recon report."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Rows of listings: what SQLite writes is what the stored columns mean, in every form."""
+"""Listing rows that SQLite renders match the stored columns, in every format."""
 
 import json
 import sys

@@ -1,4 +1,4 @@
-"""Row rules, case by case."""
+"""The rules for merging rows, case by case."""
 
 import pytest
 

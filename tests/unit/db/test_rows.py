@@ -1,4 +1,4 @@
-"""Rows into the tables: many at once leave what they leave one by one."""
+"""Merging rows in a batch gives the same tables as merging them one at a time."""
 
 from objstore.db.replication.outbound import local_state
 from objstore.db.rows import MANY, merge_object_rows

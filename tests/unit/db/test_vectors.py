@@ -1,4 +1,4 @@
-"""Databases made by a reference system are read, merged, and made alike."""
+"""Databases of the reference system are read and merged, and ours have the same form."""
 
 import json
 import sqlite3

@@ -1,4 +1,4 @@
-"""Many connections at once: what they hold while they do nothing, and that it all comes back."""
+"""Many concurrent connections: the resources that idle ones hold, and their release."""
 
 import gc
 import os

@@ -1,5 +1,5 @@
-"""Request smuggling, over a raw socket: each way to make two readers see two requests is refused, and nothing that
-follows on the connection is ever taken for a request. Named after the lines of the threat list."""
+"""Request smuggling over a raw socket. Each known way to make two parsers disagree about request boundaries is refused,
+and no later data on the connection is parsed as a request."""
 
 import pytest
 

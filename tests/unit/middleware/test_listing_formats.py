@@ -1,4 +1,4 @@
-"""middleware/listing_formats.py: as a reference system answered (acct-*, list-*)."""
+"""middleware/listing_formats.py, compared with the reference's responses (acct-*, list-*)."""
 
 import json
 

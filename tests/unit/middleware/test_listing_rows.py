@@ -1,4 +1,4 @@
-"""middleware/listing_rows.py: rows stay rows from one filter to the next."""
+"""middleware/listing_rows.py: listings pass between filters as rows."""
 
 import json
 

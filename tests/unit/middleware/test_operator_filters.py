@@ -1,4 +1,4 @@
-"""operator_access, list_endpoints, xprofile: who may ask, and what is answered."""
+"""The authorization and responses of operator_access, list_endpoints and xprofile."""
 
 import json
 import pstats

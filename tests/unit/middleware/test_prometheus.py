@@ -1,4 +1,4 @@
-"""middleware/monitoring/metrics.py: who is answered at /metrics, and with what."""
+"""middleware/monitoring/metrics.py: the authorization and contents of /metrics."""
 
 import gc
 import re

@@ -1,7 +1,7 @@
-"""tempauth and core/acl against recorded conversations of a reference system (tests/vectors/http), without a cluster.
+"""tempauth and the ACL rules against recorded conversations of the reference (tests/vectors/http), without a cluster.
 
-A model of a proxy stands behind the filter: it keeps containers with their ACLs, objects, and account ACLs, and asks
-for authorization where a proxy does. Compared are statuses and Www-Authenticate: who may, not what comes back.
+A model of the proxy behind the filter stores containers with their ACLs, objects and account ACLs, and requests
+authorization where the proxy does. Only statuses and Www-Authenticate are compared, not the content of responses.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""The pipeline that a daemon uses inside its process, with the filters that it cannot do without."""
+"""A daemon's internal pipeline and its mandatory filters."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""node/serve.py: what [DEFAULT] of a server's file makes of its HTTP server."""
+"""node/serve.py: how [DEFAULT] in a server's file configures its HTTP server."""
 
 import contextlib
 import socket

@@ -1,4 +1,4 @@
-"""object/handlers/batch.py: several requests at once, each answered as it would be by itself."""
+"""object/handlers/batch.py: each request of a batch gets the response that it would get alone."""
 
 import json
 

@@ -1,4 +1,5 @@
-"""object/handlers/collect.py: several small objects by one request, and only those that a GET would give so."""
+"""object/handlers/collect.py: one request returns several small objects, but only those that a plain GET would
+return."""
 
 import hashlib
 import json

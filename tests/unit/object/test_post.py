@@ -1,4 +1,4 @@
-"""object/handlers/post.py: what becomes of X-Object-Manifest, which belongs to the body."""
+"""object/handlers/post.py: the handling of X-Object-Manifest, which belongs to the body."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""PROMISE, and the writes that it is for, over the object server's application."""
+"""PROMISE and the conditional writes that it protects, through the object server's application."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""object/handlers/put.py: what a PUT stores, refuses and tells."""
+"""object/handlers/put.py: what a PUT stores, refuses and reports."""
 
 import errno
 import hashlib

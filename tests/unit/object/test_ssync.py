@@ -1,4 +1,4 @@
-"""object/handlers/ssync.py: what a receiver takes and refuses. What was recorded is in test_ssync_vectors.py."""
+"""object/handlers/ssync.py: the input that a receiver accepts and refuses. test_ssync_vectors.py has the recordings."""
 
 import fcntl
 import hashlib

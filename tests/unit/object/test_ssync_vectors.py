@@ -1,8 +1,8 @@
-"""Recorded in-band replication, replayed in both roles: tests/vectors/wire/ssync.jsonl and replicate-object.jsonl.
+"""Replays recorded ssync replication in both roles: tests/vectors/wire/ssync.jsonl and replicate-object.jsonl.
 
-As receiver our server gets what was typed by hand and must answer to the byte. As sender our replicator finds the
-disks as they were when Swift's was recorded, and must ask and send the same; what it asks beyond (a confirmation
-before a handoff goes) is said where it is compared.
+As the receiver, our server gets hand-written requests and must respond byte for byte as recorded. As the sender, our
+replicator starts from the drives that Swift's had, and must send the same requests and data. Its one additional
+request, a confirmation before a handoff is removed, is noted at the comparison.
 """
 
 from __future__ import annotations

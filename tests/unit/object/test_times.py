@@ -1,4 +1,4 @@
-"""TIMES: the same is said by HTTP and by a line (wire/consistency/times.py)."""
+"""TIMES gives the same result over HTTP and over the line protocol (wire/consistency/times.py)."""
 
 import logging
 

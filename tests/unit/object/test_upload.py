@@ -1,4 +1,4 @@
-"""object/upload.py: the buffers of uploads, and where they end. What is done with them: test_put.py."""
+"""object/upload.py: upload buffers and their boundaries. test_put.py covers their use."""
 
 import ctypes
 import io

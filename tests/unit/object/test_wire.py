@@ -1,7 +1,7 @@
 """Recorded conversations with an object server, replayed: vectors/wire/{object,footers,updater,direct-object}.jsonl.
 
-Requests to the four recorded servers go to one app that has all four devices. Bodies of errors and the texts around
-them are not compared; everything else is.
+Requests to the four recorded servers go to one app that has all four drives. Everything is compared except error bodies
+and their accompanying texts.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""peers/batch_client.py against peers on loopback that say, byte for byte, what a test tells them to."""
+"""peers/batch_client.py against loopback peers that send scripted raw bytes."""
 
 import re
 from contextlib import ExitStack

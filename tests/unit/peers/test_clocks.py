@@ -1,4 +1,4 @@
-"""peers/clocks.py: whether this clock is ahead of the others', told by the Date of their answers."""
+"""peers/clocks.py: detecting from the peers' Date headers that the local clock is ahead."""
 
 from email.utils import formatdate
 

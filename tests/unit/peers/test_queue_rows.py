@@ -1,4 +1,4 @@
-"""peers/queue_rows.py: when rows count as removed, by the answers of their container's primaries."""
+"""peers/queue_rows.py: when rows count as removed, given the responses of their container's primaries."""
 
 from contextlib import ExitStack
 

@@ -1,4 +1,4 @@
-"""Servers that let a deadline pass are left alone until they answer, and no longer."""
+"""A server that misses a deadline is skipped until it responds again."""
 
 import socket
 

@@ -1,4 +1,4 @@
-"""What a majority of primaries has, whoever of them is asked."""
+"""The read quorum returns the majority's state, whichever primaries are queried."""
 
 from itertools import combinations
 

@@ -1,4 +1,4 @@
-"""The script of a page logs in: the proxy's cors_allow_origin counts for the answers of tempauth."""
+"""Login from a page's script: the proxy's cors_allow_origin applies to the responses of tempauth."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""proxy/info_cache.py: what is known of accounts and containers, and who asks when nobody knows."""
+"""proxy/info_cache.py: cached account and container info, and which caller fetches it on a miss."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A pipeline without a filter refuses what the filter would have understood."""
+"""A pipeline that lacks a filter refuses the requests that need this filter."""
 
 import pytest
 

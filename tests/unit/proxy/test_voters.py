@@ -1,4 +1,4 @@
-"""Whose answers count; and a proxy that still goes by the rings before, over real storage servers."""
+"""Which replicas count towards a quorum, and a proxy with outdated rings, over real storage servers."""
 
 import shutil
 from array import array

@@ -1,4 +1,4 @@
-"""What counts as a difference between a recorded and a real answer."""
+"""The differences that count between a recorded and an actual response."""
 
 import hashlib
 

@@ -1,4 +1,4 @@
-"""Placeholders of recorded cases: what is expanded, what matches."""
+"""The expansion and matching of placeholders in recorded cases."""
 
 import hashlib
 import hmac

@@ -1,4 +1,4 @@
-"""The raw client against a scripted socket: framing, early answers, 100 Continue."""
+"""The raw client against a scripted socket: framing, early responses and 100 Continue."""
 
 import socket
 import threading

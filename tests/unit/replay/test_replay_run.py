@@ -1,4 +1,4 @@
-"""The whole tool against a tiny store: cases run, are reported, and end with one line of counts."""
+"""The replay command against a tiny store: it runs and reports the cases, and ends with a line of counts."""
 
 import http.server
 import io

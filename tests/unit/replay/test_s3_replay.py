@@ -1,4 +1,4 @@
-"""What a recorded conversation of S3 means: placeholders, and the rules by which documents are compared."""
+"""The interpretation of recorded S3 conversations: placeholders, and the rules for comparing documents."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The tap: bytes pass both ways unchanged, and the requests in them are known afterwards."""
+"""The tap passes bytes unchanged in both directions, and records the requests in them."""
 
 import http.server
 import threading

@@ -1,4 +1,4 @@
-"""How a drive comes by its votes (replication/backfill.py), with peers that answer by a script."""
+"""Backfill of a stale drive (replication/backfill.py), with scripted peers."""
 
 import shutil
 

@@ -1,4 +1,4 @@
-"""Replicators of databases where nothing changes: what is not asked any more, and what is noticed all the same."""
+"""Database replicators in an idle cluster: the requests that they skip, and the changes that they still detect."""
 
 import contextlib
 import os

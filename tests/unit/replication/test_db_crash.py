@@ -1,4 +1,4 @@
-"""What a power cut leaves of a database that was being removed. Every crash point itself: tests/crash."""
+"""The state of a database whose removal a power cut interrupts. tests/crash covers every crash point."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Peers that lie, from either side: refused, and nothing of ours is harmed."""
+"""Misbehaving senders and receivers are rejected, and do not harm local databases."""
 
 import json
 import os

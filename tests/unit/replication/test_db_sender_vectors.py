@@ -1,6 +1,6 @@
-"""What a reference's replicator asked, ours asks too: recorded conversations, our side sending.
+"""Our replicator sends the same requests as the reference's in recorded conversations.
 
-Each database is made to look like the one that was recorded (state, rows, ROWIDs), the peer answers what it answered.
+Each database is given the recorded state, rows and ROWIDs, and the peer gives the recorded responses.
 """
 
 import json

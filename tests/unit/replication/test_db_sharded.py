@@ -1,4 +1,4 @@
-"""Replication of containers that are being sharded: ranges travel, rows for shards do not, and nothing is lost."""
+"""Replication of sharding containers: ranges are replicated, rows for shards are not, and nothing is lost."""
 
 import contextlib
 import sqlite3

@@ -1,4 +1,4 @@
-"""replication/in_sync_cache.py without a network: both sides of the question, and answers that are none."""
+"""replication/in_sync_cache.py without a network: both sides of the query, and invalid responses."""
 
 import pytest
 

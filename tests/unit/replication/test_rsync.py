@@ -1,4 +1,4 @@
-"""replication/rsync_module.py and rsync_push.py: what rsync is told, and what it must never be told."""
+"""replication/rsync_module.py and replication/objects/rsync.py: the arguments that rsync gets, and must never get."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""replication/scrub.py: whose turn it is, and when it is everybody's."""
+"""replication/scrub.py: which partitions are scrubbed next, and when all of them are."""
 
 import pytest
 

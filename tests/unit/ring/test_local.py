@@ -1,4 +1,4 @@
-"""Which devices of a ring are this node's."""
+"""Which drives of a ring belong to this node."""
 
 from array import array
 

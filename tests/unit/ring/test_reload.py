@@ -1,4 +1,4 @@
-"""ring/reload.py: a server follows its ring file, and survives every bad one."""
+"""ring/reload.py: a server reloads its ring file when it changes, and survives every invalid one."""
 
 import logging
 import os

@@ -1,4 +1,4 @@
-"""CRC32C is the same number whatever holds the bytes, and however they are cut."""
+"""CRC32C gives the same value for every buffer type and however the data is split."""
 
 import mmap
 import os

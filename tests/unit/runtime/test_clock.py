@@ -1,4 +1,4 @@
-"""runtime/clock.py: writes of one process have dates of their own."""
+"""runtime/clock.py: the writes of one process get unique timestamps."""
 
 from objstore.runtime.clock import UniqueTimestampClock
 from tests.support.clock import SimClock

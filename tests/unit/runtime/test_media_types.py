@@ -1,4 +1,4 @@
-"""runtime/media_types.py: the same answers on every Python."""
+"""runtime/media_types.py gives the same results on every Python."""
 
 import pytest
 

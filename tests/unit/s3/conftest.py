@@ -1,4 +1,4 @@
-"""What tests of S3's operations share."""
+"""Fixtures shared by the tests of S3 operations."""
 
 import pytest
 

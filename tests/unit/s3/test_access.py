@@ -1,4 +1,4 @@
-"""Who gets in, by either API: ACLs, policies, blocked public access, and who owns what (objstore/s3/access)."""
+"""Access control through both APIs: ACLs, policies, blocked public access and ownership (objstore/s3/access)."""
 
 import hmac
 import json

@@ -1,4 +1,4 @@
-"""What S3 clients store in every way passes the object auditor, which holds each body against their checksums."""
+"""Objects from every kind of S3 upload pass the object auditor, which verifies each body against its checksums."""
 
 from base64 import b64encode
 from zlib import crc32

@@ -1,4 +1,4 @@
-"""objstore/s3/filter.py: which requests of the port are S3's, and how they reach the Storage API."""
+"""s3/filter.py: which requests belong to S3, and how they reach the Swift API."""
 
 import time
 

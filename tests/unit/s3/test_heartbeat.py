@@ -1,4 +1,4 @@
-"""s3/heartbeat.py: an answer that begins before the work is done, and says at its end what came of it."""
+"""s3/heartbeat.py: a response that starts before the work is done and reports the result at its end."""
 
 from xml.etree.ElementTree import fromstring
 

@@ -1,4 +1,4 @@
-"""objstore/s3/object_changes.py: tags and ACLs of objects that others change at the same time."""
+"""s3/object_changes.py: changes of an object's tags and ACL during concurrent writes."""
 
 from base64 import b64encode
 from hashlib import md5

@@ -1,4 +1,4 @@
-"""What S3 knows and nobody serves is refused before anything is asked: it is never taken for another operation."""
+"""An unsupported S3 operation is refused before any subrequest, and is never mistaken for another operation."""
 
 import pytest
 

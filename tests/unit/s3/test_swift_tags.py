@@ -1,4 +1,4 @@
-"""objstore/s3/swift_tags.py: tags of objects and containers for clients of the Storage API."""
+"""s3/swift_tags.py: object and container tags for clients of the Swift API."""
 
 import itertools
 import json

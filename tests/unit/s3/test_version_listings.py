@@ -1,4 +1,4 @@
-"""ListObjectVersions: pages of every size are pieces of one listing."""
+"""ListObjectVersions: pages of any size add up to the same listing."""
 
 from urllib.parse import unquote
 

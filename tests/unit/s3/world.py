@@ -1,4 +1,4 @@
-"""The S3 filter over an app that records what it is asked, with keys and containers that a test chooses."""
+"""The S3 filter over an app that records its requests, with keys and containers that the test chooses."""
 
 from __future__ import annotations
 

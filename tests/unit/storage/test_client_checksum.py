@@ -1,4 +1,4 @@
-"""storage/client_checksum.py: which checksums of clients a stored body is held against."""
+"""storage/client_checksum.py: the client checksums against which a stored body is verified."""
 
 import pytest
 

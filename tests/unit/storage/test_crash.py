@@ -1,4 +1,4 @@
-"""The order of effects that crash safety rests on. Every crash point itself: tests/crash."""
+"""The order of effects on which crash safety depends. tests/crash covers every crash point."""
 
 import errno
 import os

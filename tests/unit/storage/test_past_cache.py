@@ -1,4 +1,4 @@
-"""storage/files/writer.py: bodies that go to the disk past the page cache are the bytes that came."""
+"""storage/files/writer.py: bodies that are written with direct I/O are stored unchanged."""
 
 import mmap
 import os

@@ -1,4 +1,4 @@
-"""A device written by the reference system, read by our engine: vectors/disk/objects.json."""
+"""Our engine reads a drive that the reference system wrote: vectors/disk/objects.json."""
 
 import base64
 import json

@@ -1,5 +1,4 @@
-"""storage/files/writer.py: how often a write waits for the disk. Each time is a journal commit and a flush of its
-cache."""
+"""storage/files/writer.py: how often a write waits for the drive. Each wait is a journal commit and a cache flush."""
 
 import pytest
 

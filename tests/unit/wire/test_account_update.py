@@ -1,4 +1,4 @@
-"""wire/account_update.py: what a container reports, its account understands."""
+"""wire/account_update.py: an account server parses what a container server reports."""
 
 import pytest
 

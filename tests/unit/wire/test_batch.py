@@ -1,4 +1,4 @@
-"""wire/batch: what BATCH asks and answers."""
+"""wire/batch.py: the requests and responses of BATCH."""
 
 import json
 

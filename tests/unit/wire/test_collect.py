@@ -1,4 +1,4 @@
-"""wire/collect: what COLLECT asks and answers."""
+"""wire/collect.py: the requests and responses of COLLECT."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""wire/container_update.py: what one server says, another understands."""
+"""wire/container_update.py: one server parses what another sends."""
 
 import json
 

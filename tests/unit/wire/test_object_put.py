@@ -1,4 +1,4 @@
-"""wire/object_put.py: what a proxy sends, an object server reads. Broken bodies: tests/unit/object/test_put.py."""
+"""wire/object_put.py: an object server parses what a proxy sends. tests/unit/object/test_put.py has broken bodies."""
 
 import pytest
 

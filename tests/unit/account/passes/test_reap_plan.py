@@ -1,4 +1,4 @@
-"""Whose turn it is to reap a container."""
+"""The choice of the node that reaps a container."""
 
 import pytest
 

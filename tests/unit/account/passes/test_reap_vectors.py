@@ -1,4 +1,4 @@
-"""What a reference's reaper asked, ours asks too: a recorded run over one account, one node of each ring."""
+"""Our reaper sends the same requests as the reference's in a recorded run with one account and one node per ring."""
 
 import contextlib
 import json

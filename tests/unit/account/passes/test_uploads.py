@@ -1,4 +1,4 @@
-"""The upload reaper against real servers: it removes what nobody needs, and nothing else."""
+"""The upload reaper against real servers. It removes only what is no longer needed."""
 
 import pytest
 

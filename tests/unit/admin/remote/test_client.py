@@ -1,4 +1,4 @@
-"""The client of a console's API, at servers that are none, run another release, or send elsewhere."""
+"""The console API client against servers that are not consoles, run another release or redirect."""
 
 import json
 import ssl

@@ -1,4 +1,4 @@
-"""What machines say of themselves, put together: one verdict, and nobody who is silent is left out."""
+"""Merging the nodes' reports into one health state. No unresponsive node is omitted."""
 
 import pytest
 

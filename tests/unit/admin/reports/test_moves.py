@@ -1,4 +1,4 @@
-"""What is still to move, as directories on drives and rings say it; and when it will be done."""
+"""The partitions left to move according to the drives and rings, and the estimated time to finish."""
 
 import pytest
 

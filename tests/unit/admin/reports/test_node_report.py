@@ -1,4 +1,4 @@
-"""What administrators see of the nodes in one directory."""
+"""The administrator's report of the nodes in one directory."""
 
 from pathlib import Path
 

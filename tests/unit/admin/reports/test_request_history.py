@@ -1,4 +1,4 @@
-"""Requests of several machines, as one day."""
+"""Merging the request histories of several nodes into one day."""
 
 import time
 

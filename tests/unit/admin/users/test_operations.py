@@ -1,4 +1,4 @@
-"""Changes of users and access keys: who made them stands in DIR/log/changes.log, without any secret."""
+"""Changes of users and access keys are logged in DIR/log/changes.log, with their author and without secrets."""
 
 import pytest
 

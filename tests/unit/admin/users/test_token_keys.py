@@ -1,4 +1,4 @@
-"""objstore user rotate-tokens: every proxy opens tokens of a new key before any makes one with it."""
+"""objstore user rotate-tokens: every proxy accepts tokens of a new key before any proxy issues one."""
 
 import base64
 import errno

@@ -1,4 +1,4 @@
-"""authz/policy/document.py and authz/policy/conditions.py: what a policy says of a request, and which are refused."""
+"""authz/policy/document.py and authz/policy/conditions.py: policy evaluation, and invalid policies."""
 
 import json
 

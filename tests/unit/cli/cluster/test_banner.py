@@ -1,4 +1,4 @@
-"""cli/cluster/banner.py: the region in the lines for S3 clients, and who administers the cluster."""
+"""cli/cluster/banner.py: the region in the hints for S3 clients, and the cluster's administrator."""
 
 import shlex
 

@@ -1,4 +1,4 @@
-"""objstore metrics: the configuration that Prometheus is given."""
+"""objstore metrics: the scrape configuration for Prometheus."""
 
 import json
 import re

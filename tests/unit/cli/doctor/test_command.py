@@ -1,4 +1,4 @@
-"""What doctor finds, and that it leaves nothing behind."""
+"""The findings of objstore doctor, which must leave no files behind."""
 
 import errno
 import json

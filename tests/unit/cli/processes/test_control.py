@@ -1,4 +1,4 @@
-"""objstore-init: what words mean, which configurations there are, what it refuses. Real processes: tests/cluster."""
+"""objstore-init: target names, configuration discovery and refusals. tests/cluster covers real processes."""
 
 import io
 import os

@@ -1,4 +1,4 @@
-"""objstore-oldies and objstore-orphans: who counts as old, and who as nobody's."""
+"""objstore-oldies and objstore-orphans: which processes count as old or unmanaged."""
 
 import io
 import json

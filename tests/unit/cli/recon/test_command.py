@@ -1,4 +1,4 @@
-"""objstore-recon against real recon answers on loopback, and against hosts that lie, stall or are not there."""
+"""objstore-recon against real recon responses on loopback, and against hosts that misbehave, stall or are down."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""objstore-account-audit against real storage servers: whole copies, missing ones, ones that differ, servers away."""
+"""objstore-account-audit against real storage servers, with intact, missing and differing replicas and dead servers."""
 
 import io
 import json

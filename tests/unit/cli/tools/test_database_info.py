@@ -1,4 +1,4 @@
-"""objstore-container-info and objstore-account-info: what they say of databases, and that they change nothing."""
+"""objstore-container-info and objstore-account-info: their output, and that they change nothing."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""objstore-drive-audit: what it finds in a log, which disks it would unmount, and when it refuses to."""
+"""objstore-drive-audit: the errors that it finds in a log, the drives that it unmounts, and when it refuses to."""
 
 import io
 import json

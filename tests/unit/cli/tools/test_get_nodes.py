@@ -1,4 +1,4 @@
-"""objstore-get-nodes: the order of a reference ring, what it prints, and what it refuses."""
+"""objstore-get-nodes: the node order of a reference ring, the output, and invalid arguments."""
 
 import gzip
 import io

@@ -1,4 +1,4 @@
-"""objstore-object-info: what it says of a whole file, and of one that was damaged or lies in the wrong place."""
+"""The output of objstore-object-info for intact, corrupt and misplaced files."""
 
 import io
 import json

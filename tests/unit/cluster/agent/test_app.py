@@ -1,4 +1,4 @@
-"""What an agent lets in: over real TLS sockets, as anybody who can reach the port would try it."""
+"""An agent's authentication over real TLS sockets, against any client that can reach its port."""
 
 import json
 

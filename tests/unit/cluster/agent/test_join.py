@@ -1,4 +1,4 @@
-"""Agents of several nodes in one process, by real TLS sockets: joining, and what is distributed afterwards."""
+"""Agents of several nodes in one process, over real TLS sockets: joining, and the distribution that follows."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""cluster/health/convergence.py: what counts as evidence that everything is where the rings say."""
+"""cluster/health/convergence.py: the evidence that all data is where the rings assign it."""
 
 import json
 import os

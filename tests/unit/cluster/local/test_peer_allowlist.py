@@ -1,4 +1,4 @@
-"""cluster/local/peer_allowlist.py: who may connect to a storage server."""
+"""cluster/local/peer_allowlist.py: the addresses that may connect to a storage server."""
 
 import errno
 import ipaddress

@@ -1,5 +1,4 @@
-"""cluster/rebalance/changes.py: changes survive JSON, and JSON that is no change is refused with the field that is
-wrong."""
+"""cluster/rebalance/changes.py: changes round-trip through JSON, and errors in invalid JSON name the field."""
 
 import json
 

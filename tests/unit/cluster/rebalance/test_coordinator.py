@@ -1,5 +1,4 @@
-"""cluster/rebalance/coordinator.py and ring_store.py: one change at a time, whole or not at all, and hand-made rings
-stay."""
+"""cluster/rebalance/coordinator.py and ring_store.py: changes are serialized and atomic, and manual rings are kept."""
 
 import errno
 import json

@@ -1,4 +1,4 @@
-"""cluster/rebalance/foreign_nodes.py: what servers of no member say of their rings, and who is behind by that."""
+"""cluster/rebalance/foreign_nodes.py: the ring digests that non-member servers report, and which are outdated."""
 
 import hashlib
 import json

@@ -1,5 +1,4 @@
-"""cluster/rebalance/local_steps.py: further steps in a directory with all nodes, on what each node's replicators have
-written."""
+"""cluster/rebalance/local_steps.py: further steps in a single-directory cluster, based on the replicators' reports."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""cluster/rebalance/placement.py: what a change of drives moves, in which steps, and what is refused."""
+"""cluster/rebalance/placement.py: the replicas that a drive change moves, its steps, and refused changes."""
 
 import json
 

@@ -1,5 +1,5 @@
-"""cluster/rebalance/steps.py and what Holder does for it: a step follows on evidence alone, and only one that was asked
-for."""
+"""cluster/rebalance/steps.py with the ring coordinator: a step starts only on evidence, and only if it was
+requested."""
 
 import dataclasses
 import hashlib

@@ -1,4 +1,4 @@
-"""What `objstore status` says of the promise to readers."""
+"""The consistency guarantee that `objstore status` reports."""
 
 import threading
 from array import array

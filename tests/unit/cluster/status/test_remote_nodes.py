@@ -1,4 +1,4 @@
-"""What status says of other nodes: from this node's own agent."""
+"""The state of other nodes, which `objstore status` gets from the local agent."""
 
 import pytest
 

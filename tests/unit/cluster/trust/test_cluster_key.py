@@ -1,5 +1,4 @@
-"""cluster/trust/cluster_key.py and rotation.py: the states of a key, and that nodes in two of them understand each
-other."""
+"""Cluster key rotation: the phases of a key, and that nodes in different phases can communicate."""
 
 import errno
 import stat

@@ -1,4 +1,4 @@
-"""Users and access keys by the console's API: the same changes as by `objstore user`, and who may make them."""
+"""Users and access keys through the console's API: the same changes as `objstore user`, and their authorization."""
 
 import json
 

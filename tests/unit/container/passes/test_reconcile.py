@@ -1,4 +1,4 @@
-"""The reconciler over real account, container and object servers; containers have policy 0, strays policy 2."""
+"""The reconciler over real servers. Containers have policy 0, and misplaced objects have policy 2."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""What the reconciler decides, by tables."""
+"""Table tests of the reconciler's decisions."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""container-sync between two containers over real storage servers: what arrives, what is never lost."""
+"""Container sync between two containers over real storage servers: what is transferred, and that nothing is lost."""
 
 import hashlib
 import json

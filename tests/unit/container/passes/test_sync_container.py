@@ -1,4 +1,4 @@
-"""A container's turn over a real database, with rows that fare as the test says; its points and what may be noted."""
+"""One container's sync run over a real database with scripted row results: its sync points and recorded progress."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What another cluster may say over a real socket, and what container-sync makes of it: only a plain yes is one."""
+"""How container sync interprets another cluster's responses on a real socket. Only a clear success counts."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The container updater against a recorded conversation (vectors/wire/updater.jsonl): it asks what Swift's did."""
+"""The container updater sends the same requests as Swift's in a recorded conversation (vectors/wire/updater.jsonl)."""
 
 import json
 from array import array

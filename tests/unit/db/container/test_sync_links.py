@@ -1,4 +1,4 @@
-"""The directory of links to synced containers: what it says, what mends it."""
+"""The directory of links to synced containers: its contents and its repair."""
 
 import errno
 import os

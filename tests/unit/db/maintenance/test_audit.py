@@ -1,4 +1,4 @@
-"""Databases looked over: damage is found, counts follow the rows."""
+"""Database audits detect corruption and correct the counts from the rows."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What is forgotten after reclaim_age, and what never is."""
+"""The data that is removed after reclaim_age, and the data that is never removed."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Groups of rows: who writes for whom, and what becomes of a group whose writer ends early."""
+"""Group commit of rows: which writer commits a group, and what happens if that writer ends early."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The pending file: the bytes of records, what is read back, and what a crash may leave."""
+"""The pending file: the encoding of records, reading them back, and the states after a crash."""
 
 import base64
 import os

@@ -1,4 +1,4 @@
-"""A whole file of a replica becomes the database, while others write."""
+"""Installing a replica's complete file as the database during concurrent writes."""
 
 import os
 import time

@@ -1,4 +1,4 @@
-"""http/client/service_url.py: what may be asked of a service, and how it is named."""
+"""http/client/service_url.py: valid service URLs, and how they are named."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""http/client/times_line.py: many questions over one connection, and what becomes of them when the server fails."""
+"""http/client/times_line.py: many queries on one connection, and their results when the server fails."""
 
 import contextlib
 

@@ -1,4 +1,4 @@
-"""http/protocol/head.py: what a head may be, and what is refused with which status."""
+"""http/protocol/head.py: valid heads, and the statuses for invalid ones."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""http/protocol/lines.py, and a server whose handler takes them up."""
+"""http/protocol/lines.py, and a server whose handler switches to that protocol."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""http/server/listener.py and http/client/api.py together over real sockets: one request, one answer."""
+"""http/server/listener.py and http/client/api.py together over real sockets, for single exchanges."""
 
 import pytest
 

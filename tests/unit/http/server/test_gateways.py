@@ -1,4 +1,4 @@
-"""http/server/gateways.py: whose forwarding headers count, and what they say."""
+"""http/server/gateways.py: which peers' forwarding headers are trusted, and how they are parsed."""
 
 from ipaddress import ip_network
 

@@ -1,4 +1,4 @@
-"""http/server/minimum_rate.py: a request body may be slow, but not for ever."""
+"""http/server/minimum_rate.py: a request body may be slow, but not indefinitely."""
 
 import pytest
 

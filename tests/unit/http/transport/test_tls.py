@@ -1,4 +1,4 @@
-"""http/transport/tls.py and http/protocol/proxy_line.py: what may stand between a client and the first head."""
+"""http/transport/tls.py and http/protocol/proxy_line.py: the TLS handshake and PROXY line before the first head."""
 
 import datetime
 import os

@@ -1,4 +1,4 @@
-"""http/wsgi/response.py: what people and clients are told."""
+"""http/wsgi/response.py: the responses and error texts for clients."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""middleware/bulk*.py and archive.py."""
+"""The bulk filter and its archive parser in middleware/bulk/."""
 
 import bz2
 import gzip

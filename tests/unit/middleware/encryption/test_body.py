@@ -1,4 +1,4 @@
-"""Bodies on their way out, by the ways that a real server takes: pipes, files, pieces."""
+"""Outgoing encrypted bodies on each path that a real server uses: pipes, files and iteration."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Encryption over real storage servers: what is read is what was written, and disks hold none of it."""
+"""Encryption over real storage servers: reads return what was written, and no plaintext reaches the drives."""
 
 import base64
 import hashlib

@@ -1,4 +1,4 @@
-"""Root secrets from ini files: what is accepted, and that no problem shows one."""
+"""Root secrets in ini files: the accepted forms, and that no error message reveals one."""
 
 import base64
 import os

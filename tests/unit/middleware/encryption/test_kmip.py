@@ -1,4 +1,4 @@
-"""kmip_keymaster against a stand-in that speaks KMIP over TLS, and against PyKMIP's server."""
+"""kmip_keymaster against a fake KMIP server over TLS, and against PyKMIP's server."""
 
 import subprocess
 

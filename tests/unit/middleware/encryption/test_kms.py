@@ -1,4 +1,4 @@
-"""kms_keymaster against a stand-in for Keystone and Barbican over real sockets."""
+"""kms_keymaster against a fake Keystone and Barbican on real sockets."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Encryption below the filters for copies, large objects, versions and links: none of them notices."""
+"""Encryption is transparent to the filters for copies, large objects, versions and symlinks."""
 
 import hashlib
 import json

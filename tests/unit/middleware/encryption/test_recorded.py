@@ -1,4 +1,4 @@
-"""What a reference system has encrypted: it decrypts, and what is written here has the same form."""
+"""Data that the reference system encrypted can be decrypted, and our encrypted data has the same form."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Bodies of unknown length in front of a quota."""
+"""Quota enforcement for bodies of unknown length."""
 
 import pytest
 

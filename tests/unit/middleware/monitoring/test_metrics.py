@@ -1,4 +1,4 @@
-"""What StatsD is told of requests: access_metrics.py (clients), request_metrics.py (storage servers)."""
+"""The StatsD metrics of requests: access_metrics.py for clients and request_metrics.py for storage servers."""
 
 import logging
 

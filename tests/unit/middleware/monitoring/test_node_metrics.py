@@ -1,4 +1,4 @@
-"""middleware/monitoring/node_metrics.py: what is read of the recon cache, the drives, the rings and the certificate."""
+"""middleware/monitoring/node_metrics.py: metrics from the recon cache, the drives, the rings and the certificate."""
 
 import datetime
 import json

@@ -1,5 +1,4 @@
-"""middleware/monitoring/recon.py: what a storage server says of itself, against recorded answers
-(vectors/wire/recon.jsonl)."""
+"""middleware/monitoring/recon.py: a storage server's reports, compared with vectors/wire/recon.jsonl."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""middleware/objects/copy.py: as a reference system answered (copy-*, exp-copy-*, reserved-headers)."""
+"""middleware/objects/copy.py, compared with the reference's responses (copy-*, exp-copy-*, reserved-headers)."""
 
 import json
 

@@ -1,5 +1,4 @@
-"""middleware/objects/symlink.py: what a stored object may make of a request. What clients see is in
-tests/functional."""
+"""middleware/objects/symlink.py: how a stored object can redirect a request. tests/functional has the client's view."""
 
 import pytest
 

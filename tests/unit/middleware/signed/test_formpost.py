@@ -1,4 +1,4 @@
-"""middleware/formpost*.py."""
+"""middleware/signed/formpost.py and form_parser.py."""
 
 import hmac
 

@@ -1,4 +1,4 @@
-"""middleware/staticweb*.py."""
+"""middleware/web/staticweb.py and directory_page.py."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""What the tests of the object passes share."""
+"""Fixtures shared by the tests of the object passes."""
 
 import pytest
 

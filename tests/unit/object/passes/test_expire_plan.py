@@ -1,4 +1,4 @@
-"""What the expirer makes of entries and answers: tables."""
+"""Table tests of the expirer's decisions about queue entries and responses."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""object/passes/replicate/daemon.py over real object servers on loopback, in-band."""
+"""object/passes/replicate/daemon.py over real object servers on loopback, with ssync."""
 
 import os
 from typing import ClassVar

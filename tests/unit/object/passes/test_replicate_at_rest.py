@@ -1,5 +1,4 @@
-"""object/passes/replicate/daemon.py where nothing changes: what is not asked any more, and what is noticed all the
-same."""
+"""The object replicator in an idle cluster: the requests that it skips, and the changes that it still detects."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""Peers of the replicator that lie, break off, or are not what they seem: nothing of ours may suffer from them."""
+"""Replication peers that misbehave, disconnect or have the wrong identity must not harm local data."""
 
 import os
 import pickle

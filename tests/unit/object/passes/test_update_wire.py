@@ -1,7 +1,7 @@
-"""The updater against recorded conversations (vectors/wire/updater.jsonl): it asks what Swift's did.
+"""The updater sends the same requests as Swift's in recorded conversations (vectors/wire/updater.jsonl).
 
-A refusing container server first, then all: each of the deferred rows lies on a device of its own, because rows of one
-device would travel together (UPDATE), which the recorded updater does not do.
+The container server refuses the rows first and then accepts them. Each deferred row is on a separate drive, because
+rows of one drive would be batched in an UPDATE, which the recorded updater does not do.
 """
 
 import json

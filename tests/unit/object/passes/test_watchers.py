@@ -1,4 +1,4 @@
-"""Audit watchers: the contract with plug-ins, and the dark-data one, which must be sure before it does anything."""
+"""Audit watchers: the plug-in contract, and the dark-data watcher, which acts only on complete evidence."""
 
 import json
 

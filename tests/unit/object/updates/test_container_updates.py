@@ -1,4 +1,4 @@
-"""object/updates/container_updates.py: rows of one change go out together, and what nobody took is kept."""
+"""object/updates/container_updates.py: the rows of one change are sent together, and undelivered rows are kept."""
 
 import pytest
 

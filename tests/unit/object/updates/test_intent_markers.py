@@ -1,4 +1,4 @@
-"""object/updates/intent_markers.py: what the mark says from before a name is given until its row is safe."""
+"""object/updates/intent_markers.py: the intent marker from before a file is linked until its row is durable."""
 
 import threading
 from contextlib import contextmanager

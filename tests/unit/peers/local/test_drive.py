@@ -1,4 +1,4 @@
-"""peers/local/drive.py: a proxy does not wait for a hung drive of its machine."""
+"""peers/local/drive.py: a proxy does not wait for a hung drive of its node."""
 
 import threading
 

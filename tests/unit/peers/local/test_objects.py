@@ -1,4 +1,4 @@
-"""LocalObjects answers as the object server does, or leaves it to him."""
+"""LocalObjects gives the same response as the object server, or defers to that server."""
 
 import errno
 import os

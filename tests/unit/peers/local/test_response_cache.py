@@ -1,4 +1,4 @@
-"""What was answered about an object is given again until something changes in its directory, and no longer."""
+"""A cached local response is reused until the object's directory changes."""
 
 import os
 

@@ -1,5 +1,4 @@
-"""Writes with conditions (proxy/consistency/conditional_write.py) over real object servers on loopback, alone and many
-at once."""
+"""Single and concurrent conditional writes (proxy/consistency/conditional_write.py) over real object servers."""
 
 import hashlib
 from collections import Counter

@@ -1,4 +1,4 @@
-"""A container that is being deleted while others use it, over real storage servers and through several machines."""
+"""Deleting a container while other clients use it, over real storage servers and through several proxies."""
 
 import json
 

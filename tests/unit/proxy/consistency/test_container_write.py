@@ -1,4 +1,4 @@
-"""A container's PUT or DELETE is acknowledged when every later listing of its account has it."""
+"""A container PUT or DELETE is acknowledged only when every later account listing reflects it."""
 
 import json
 

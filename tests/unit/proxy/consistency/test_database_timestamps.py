@@ -1,4 +1,4 @@
-"""Changes of accounts and containers where consistency is strong: dated once, after all that was acknowledged."""
+"""With strong consistency, an account or container change gets one timestamp, later than all acknowledged ones."""
 
 import pytest
 

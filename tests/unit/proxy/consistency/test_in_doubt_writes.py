@@ -1,4 +1,4 @@
-"""A conditional write that got no answer, and the next one that compares; over real object servers."""
+"""Resolution of an in-doubt conditional write by the next conditional write, over real object servers."""
 
 import hashlib
 

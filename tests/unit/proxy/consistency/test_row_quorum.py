@@ -1,4 +1,4 @@
-"""A write is acknowledged when every later listing has it, whichever container server is away then."""
+"""A write is acknowledged only when every later listing includes it, whichever container server is down then."""
 
 import json
 import time

@@ -1,4 +1,4 @@
-"""Who may have a write that is withdrawn, of the primaries 1, 2 and 3. With servers: test_timestamps.py."""
+"""Which of the primaries 1, 2 and 3 may have an aborted write. test_timestamps.py tests this with servers."""
 
 import pytest
 

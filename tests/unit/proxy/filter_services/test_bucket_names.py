@@ -1,4 +1,4 @@
-"""Whose a bucket is, as another machine sees it where consistency is strong."""
+"""With strong consistency, every proxy sees the same owner of a bucket."""
 
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 

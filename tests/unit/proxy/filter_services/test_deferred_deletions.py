@@ -1,4 +1,4 @@
-"""proxy/filter_services/deferred_deletions.py: what the expirer is to delete."""
+"""proxy/filter_services/deferred_deletions.py: deletions that are queued for the expirer."""
 
 import json
 

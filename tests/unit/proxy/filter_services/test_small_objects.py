@@ -1,4 +1,4 @@
-"""proxy/collect: the small segments of a large object by a few requests, whatever the servers do."""
+"""proxy/filter_services/small_objects.py: fetching small segments in a few requests, despite server faults."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""proxy/arriving: bodies that follow each other in one answer."""
+"""proxy/filter_services/streamed_bodies.py: consecutive bodies in one response."""
 
 import pytest
 

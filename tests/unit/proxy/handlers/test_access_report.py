@@ -1,4 +1,4 @@
-"""objstore/proxy/handlers/access_report.py: who may do what, and the rule that decides."""
+"""proxy/handlers/access_report.py: a user's permissions, and the rule that decides each."""
 
 import json
 from urllib.parse import quote

@@ -1,4 +1,4 @@
-"""Accounts and containers where consistency is strong, over real storage servers and through several machines."""
+"""Strongly consistent reads of accounts and containers, over real storage servers and through several proxies."""
 
 import json
 

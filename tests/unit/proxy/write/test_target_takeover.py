@@ -1,4 +1,4 @@
-"""Which server takes over the update targets of one that fell away in the middle of an upload."""
+"""Which server takes over the update targets of a server that fails during an upload."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Writes are dated by what is there, not by clocks alone."""
+"""A write's timestamp depends on the stored versions, not only on clocks."""
 
 import itertools
 import json

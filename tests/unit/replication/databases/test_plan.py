@@ -1,4 +1,4 @@
-"""What is sent to a replica, and when a copy may go: tables."""
+"""Table tests of what is sent to a replica, and of when a handoff may be removed."""
 
 import pytest
 

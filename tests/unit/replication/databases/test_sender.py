@@ -1,4 +1,4 @@
-"""What is sent to peers that know less than ours: databases in band, and as rows where even that is refused."""
+"""Fallbacks for less capable peers: databases are uploaded over HTTP, or sent as rows if that is refused too."""
 
 import pytest
 

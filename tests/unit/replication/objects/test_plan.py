@@ -1,4 +1,4 @@
-"""replication/objects/plan.py: who brings what to whom, and what may be removed."""
+"""replication/objects/plan.py: which replica pushes what to which peer, and what may be removed."""
 
 import pytest
 

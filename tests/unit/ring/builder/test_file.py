@@ -1,4 +1,4 @@
-"""ring/builder/file.py: builders of a reference system, what old ones leave out, and what bad ones contain."""
+"""ring/builder/file.py: builder files of the reference system, old files with missing fields, and invalid files."""
 
 import pickle
 from array import array

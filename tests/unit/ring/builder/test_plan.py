@@ -1,4 +1,4 @@
-"""ring/builder/plan.py: what every tier ought to hold."""
+"""ring/builder/plan.py: the target share of every tier."""
 
 import pytest
 

@@ -1,5 +1,4 @@
-"""ring/builder/state.py and ring/builder/rebalance.py: the rules of placement one by one; tests/property/test_rings.py
-mixes them."""
+"""ring/builder/state.py and rebalance.py: each placement rule alone. tests/property/test_rings.py combines them."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""ring/formats/ring_file.py: both versions against files of a reference system, and everything a bad file can be."""
+"""ring/formats/ring_file.py: both format versions against files of the reference system, and invalid files."""
 
 import gzip
 import hashlib

@@ -1,4 +1,4 @@
-"""Gates: alone by key, in order of arrival, with a deadline, whoever is killed."""
+"""The keyed lock: mutual exclusion per key, arrival order, deadlines, and killed threads."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""runtime/concurrency/single_flight.py: one question for all who ask the same at once."""
+"""runtime/concurrency/single_flight.py: concurrent identical calls share one execution."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Long work in the hub's thread: others get their turns."""
+"""Long work in the hub's thread yields to other green threads."""
 
 import json
 

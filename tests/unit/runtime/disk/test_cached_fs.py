@@ -1,4 +1,4 @@
-"""CachedFs opens what is in memory, and nothing else."""
+"""CachedFs opens only files that are in memory."""
 
 import os
 

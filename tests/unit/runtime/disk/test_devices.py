@@ -1,4 +1,4 @@
-"""Names, mounts and the reserve of devices."""
+"""Drive names, mount checks and the free space reserve."""
 
 import os
 

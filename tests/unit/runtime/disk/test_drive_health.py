@@ -1,4 +1,5 @@
-"""runtime/disk/drive_health.py and device_threads.py: when a drive is out of service, and what becomes of its calls."""
+"""runtime/disk/drive_health.py and device_threads.py: when a drive goes out of service, and what happens to its
+calls."""
 
 import errno
 import os

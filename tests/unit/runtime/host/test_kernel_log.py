@@ -1,4 +1,4 @@
-"""runtime/host/kernel_log.py: when lines were written, and files read from their end."""
+"""runtime/host/kernel_log.py: the times of log lines, and reading files backwards."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -1,4 +1,4 @@
-"""runtime/process/children.py: functions in processes of their own."""
+"""runtime/process/children.py: running functions in child processes."""
 
 import subprocess
 import sys

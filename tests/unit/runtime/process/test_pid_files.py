@@ -1,4 +1,5 @@
-"""runtime/process/pid_files.py and process_table.py: which processes are ours, and that no other one gets a signal."""
+"""runtime/process/pid_files.py and table.py: identifying objstore's processes, so that no other process is
+signalled."""
 
 import os
 import signal

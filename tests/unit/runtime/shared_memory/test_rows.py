@@ -1,4 +1,4 @@
-"""runtime/shared_memory/rows.py: processes that count together."""
+"""runtime/shared_memory/rows.py: counters that several processes share."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""runtime/telemetry/statsd.py: what a StatsD server hears, and that nobody waits for it."""
+"""runtime/telemetry/statsd.py: the datagrams that a StatsD server receives, and that sending never blocks."""
 
 import itertools
 

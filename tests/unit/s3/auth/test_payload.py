@@ -1,5 +1,5 @@
-"""objstore/s3/auth/payload.py: chunks against the examples of AWS's pages sigv4-streaming and sigv4-streaming-trailers,
-and every way in which a body is not the one that was signed."""
+"""s3/auth/payload.py against the chunk examples of AWS's pages sigv4-streaming and sigv4-streaming-trailers, and every
+way in which a body can differ from the signed one."""
 
 import io
 

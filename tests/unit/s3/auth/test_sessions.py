@@ -1,4 +1,4 @@
-"""s3/auth/sessions.py: temporary keys that every proxy can read, and that end with the key which bought them."""
+"""s3/auth/sessions.py: every proxy accepts temporary credentials, and they end with their parent key."""
 
 import pytest
 

@@ -1,5 +1,5 @@
-"""objstore/s3/auth/signature_v4.py against the examples of AWS's pages about signing requests of S3
-(sig-v4-header-based-auth, sigv4-query-string-auth, sigv4-streaming), and what a claim may look like."""
+"""s3/auth/signature_v4.py against the examples of AWS's pages sig-v4-header-based-auth, sigv4-query-string-auth and
+sigv4-streaming, and the parsing of signature claims."""
 
 import hashlib
 

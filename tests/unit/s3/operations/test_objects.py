@@ -1,4 +1,4 @@
-"""objstore/s3/operations/objects.py: what a read or write asks of the Storage API."""
+"""s3/operations/objects.py: the Swift API requests that reads and writes translate to."""
 
 import hashlib
 from base64 import b64encode

@@ -1,5 +1,4 @@
-"""s3/operations/sts.py: what is answered to who asks for temporary keys, and for how long these are good, on every
-proxy."""
+"""s3/operations/sts.py: responses to requests for temporary credentials, and their lifetime on every proxy."""
 
 import json
 from urllib.parse import urlencode

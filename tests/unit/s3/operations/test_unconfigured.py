@@ -1,4 +1,4 @@
-"""Settings that cannot be made here say so in the words that Terraform's provider and the SDKs know."""
+"""Unsupported bucket settings are reported with the error codes that Terraform's provider and the SDKs expect."""
 
 import pytest
 

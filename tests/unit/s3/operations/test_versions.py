@@ -1,4 +1,5 @@
-"""Versions by S3's rules, over real storage servers: middleware/versioning/s3_objects and s3/versions."""
+"""S3 versioning over real storage servers: middleware/objects/versioning/s3_objects.py and
+s3/operations/versions.py."""
 
 import json
 

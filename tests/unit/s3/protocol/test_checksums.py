@@ -1,4 +1,4 @@
-"""Checksums of requests: which values can be one, and what is kept of them."""
+"""Request checksums: the valid values, and what is stored."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Tags: limits by AWS, and whatever is allowed comes back as it was."""
+"""Tags obey AWS's limits, and every valid tag round-trips unchanged."""
 
 import pytest
 

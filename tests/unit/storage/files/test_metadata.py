@@ -1,4 +1,4 @@
-"""storage/files/metadata.py: the blob to the byte, and blobs by others."""
+"""storage/files/metadata.py: the exact bytes of the metadata blob, and blobs that other software wrote."""
 
 import base64
 import hashlib

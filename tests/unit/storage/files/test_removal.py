@@ -1,4 +1,4 @@
-"""storage/files/removal.py: what a handoff takes away, and what it must not."""
+"""storage/files/removal.py: the files that a handoff removes, and those that it must keep."""
 
 import os
 import threading

@@ -1,4 +1,4 @@
-"""storage/files/scrub.py: what is found though no list of changes tells of it."""
+"""storage/files/scrub.py: the detection of out-of-band changes, which no invalidation records."""
 
 import os
 import shutil

@@ -1,5 +1,4 @@
-"""storage/outbox/intent_markers.py: what a mark says while its process lives, after a kill, and after a power
-cut."""
+"""storage/outbox/intent_markers.py: an intent marker while its process lives, after a kill and after a power cut."""
 
 import os
 

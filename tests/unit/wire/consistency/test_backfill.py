@@ -1,4 +1,4 @@
-"""What a replica that may have lost something asks, and is told (wire/consistency/backfill.py)."""
+"""The backfill requests of a stale replica and their responses (wire/consistency/backfill.py)."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""wire/replication/ssync.py: the lines of the conversation, as they stand in tests/vectors/wire/ssync.jsonl."""
+"""wire/replication/ssync.py: the lines of a conversation, as recorded in tests/vectors/wire/ssync.jsonl."""
 
 from io import BytesIO
 

@@ -1,4 +1,4 @@
-"""wire/replication/summaries.py: to the byte, and what is no question or answer."""
+"""wire/replication/summaries.py: the exact encoding, and invalid requests and responses."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""middleware/auth/keystone/authtoken.py and what it stands on, against a Keystone that speaks over real sockets."""
+"""middleware/auth/keystone/authtoken.py and its dependencies, against a fake Keystone on real sockets."""
 
 import json
 import logging

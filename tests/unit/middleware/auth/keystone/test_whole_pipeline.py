@@ -1,4 +1,4 @@
-"""authtoken and keystoneauth before a proxy and its storage servers, with a Keystone that speaks over real sockets."""
+"""authtoken and keystoneauth in front of a proxy and its storage servers, with a fake Keystone on real sockets."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""middleware/auth/ldap/entries.py: names and locks, as directories write them."""
+"""middleware/auth/ldap/entries.py: names and account locks, as directories represent them."""
 
 import pytest
 

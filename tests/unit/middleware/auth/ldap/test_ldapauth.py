@@ -1,4 +1,4 @@
-"""middleware/ldap/: logins and rights out of a directory, which is a stand-in over real sockets."""
+"""middleware/auth/ldap/: logins and permissions from a fake directory on real sockets."""
 
 import logging
 import subprocess

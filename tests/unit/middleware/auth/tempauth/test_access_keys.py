@@ -1,4 +1,4 @@
-"""Access keys of tempauth: default pairs, lines of further ones, and when either ends."""
+"""The access keys of tempauth: default pairs, the lines of additional keys, and when each becomes invalid."""
 
 import pytest
 

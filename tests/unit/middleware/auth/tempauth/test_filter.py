@@ -1,4 +1,4 @@
-"""middleware/tempauth*.py: doc/decisions/0006-tokens.md."""
+"""middleware/auth/tempauth/, as doc/decisions/0006-tokens.md describes it."""
 
 import base64
 import hmac

@@ -1,4 +1,4 @@
-"""middleware/segments: pieces fetched ahead, in order, and nothing left behind."""
+"""middleware/objects/segments/: pieces are prefetched, delivered in order and always released."""
 
 import pytest
 

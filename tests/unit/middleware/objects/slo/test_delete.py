@@ -1,5 +1,5 @@
-"""DELETE ?multipart-manifest=delete where versions are kept, over real storage servers: segments go with the last
-version that names them."""
+"""DELETE ?multipart-manifest=delete in versioned containers, over real storage servers. Segments are deleted with the
+last version that references them."""
 
 import json
 

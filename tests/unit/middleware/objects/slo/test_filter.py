@@ -1,4 +1,4 @@
-"""middleware/slo over real storage servers, with faults between."""
+"""middleware/objects/slo/ over real storage servers, with injected faults."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""middleware/objects/slo/manifest.py: stored manifests, and what of them makes up a range."""
+"""middleware/objects/slo/manifest.py: stored manifests, and the segments that make up a range."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""middleware/objects/slo/client_manifest.py: what a client may PUT as a manifest."""
+"""middleware/objects/slo/client_manifest.py: validation of the manifests that clients upload."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""middleware/objects/versioning/listing.py and names.py: pure."""
+"""The pure code of middleware/objects/versioning/listing.py and middleware/version_names.py."""
 
 import pytest
 from hypothesis import example, given

@@ -1,4 +1,4 @@
-"""middleware/versioning over real storage servers, with faults at every step: nothing is replaced without a copy."""
+"""Versioning over real storage servers, with faults at every step. No object is replaced without being archived."""
 
 import json
 
