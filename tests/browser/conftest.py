@@ -54,7 +54,7 @@ def chromium(programs, tmp_path_factory):
 
 @pytest.fixture
 def stranger(programs, tmp_path):
-    """Somebody with a Chromium of their own, which knows nothing of the first."""
+    """A second user with a separate Chromium, which shares no state with the first."""
     from tests.browser.person import Person, started
 
     with started(*programs, tmp_path / "profile") as driver:

@@ -50,7 +50,7 @@ PATIENCE_S = 180.0
 
 
 class Person:
-    """number: another for everybody."""
+    """A simulated user. number: Unique for each user."""
 
     def __init__(self, driver: webdriver.Chrome, downloads: Path) -> None:
         """downloads: where files are put that this person downloads."""
@@ -160,7 +160,7 @@ class Person:
         return [line for line in lines if "Failed to load resource" not in line]
 
     def changes_module(self, module: str, name: str, values: dict[str, Any]) -> None:
-        """Settings of a script that are there for tests: sizes nobody wants to send."""
+        """Overrides a script's settings that exist for tests, such as sizes that would be too large to send."""
         script = (
             "const [module, name, values, done] = arguments, { src } = document.querySelector('script');"
             "import(new URL(module, src)).then((found) => done(Object.assign(found[name], values)))"

@@ -13,7 +13,7 @@ SCROLLED = "const list = document.querySelector('[role=table]').parentElement; l
 
 
 def fill(cluster, container):
-    """Rows of objects that nobody has stored: a listing is read from them alone."""
+    """Adds rows without storing their objects, because a listing needs only the rows."""
     device = cluster.device_path("n1")
     for file in device.glob("containers/*/*/*/*.db"):
         partition, _, hash_hex, _ = file.relative_to(device / "containers").parts

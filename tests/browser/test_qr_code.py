@@ -11,7 +11,7 @@ BYTES_MAX = (
     17, 32, 53, 78, 106, 134, 154, 192, 230, 271, 321, 367, 425, 458, 520, 586, 644, 718, 792, 858, 929, 1003, 1091,
     1171, 1273, 1367, 1465, 1528, 1628, 1732, 1840, 1952, 2068, 2188, 2303, 2431, 2563, 2699, 2809, 2953,
 )  # fmt: skip
-"""That each version of a code has room for (ISO/IEC 18004, table 7, level L)."""
+"""The capacity of each QR code version (ISO/IEC 18004, table 7, level L)."""
 MODULES = """
 const [text, done] = arguments;
 const { src } = document.querySelector("script");

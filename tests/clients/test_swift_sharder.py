@@ -189,7 +189,7 @@ def test_a_sharded_container_needs_no_sharder_and_survives_the_loss_of_a_node(si
     assert list(cluster.directory.nodes.glob("*/*/async_pending*/*/*"))
     site.rounds.run(["object-updater"])
     assert not list(cluster.directory.nodes.glob("*/*/async_pending*/*/*"))
-    for node in ("n1", "n2"):  # Only the async pendings can have brought those rows to n3.
+    for node in ("n1", "n2"):  # Only the async pendings can have delivered those rows to n3.
         with cluster.killed(node):
             shutil.rmtree(cluster.device_path(node) / "containers")
     site.rounds.run(["container-replicator"])

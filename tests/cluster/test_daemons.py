@@ -277,5 +277,5 @@ def test_once_waits_for_all_workers(three_disks):
         broken.mkdir(parents=True)
         (broken / f"{'f' * 29}abc-1700000000.00000").write_bytes(b"no pickle")
     done = updater(three_disks, "--once")
-    # Three files that were set aside, by two processes.
+    # Two processes have quarantined three files.
     assert "quarantined=3" in done.stdout, (done.stdout, done.stderr)

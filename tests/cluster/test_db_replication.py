@@ -60,7 +60,7 @@ class Replicas:
         return self.node_of[self.primaries[position].address[1]]
 
     def ask(self, node, method="GET", headers=(), query="?format=json"):
-        """(status, headers, body) of one replica; None where nobody answers."""
+        """Returns the (status, headers, body) of one replica, or None if it does not respond."""
         connection = HTTPConnection(*node.address, timeout=10)
         path = f"/{node.name}/{self.partition}/{quote('/'.join(self.names))}{query}"
         try:

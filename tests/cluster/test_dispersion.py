@@ -15,7 +15,7 @@ pytestmark = pytest.mark.cluster
 @pytest.fixture
 def cluster(tmp_path):
     it = Cluster(tmp_path / "c", nodes=3, replicas=3, part_power=4, policies=["gold", "silver"]).init()
-    # Every copy arrives at once, however busy the machine is: nobody would bring it later.
+    # Every replica must be written immediately, even on a busy machine, because no replicator would add it later.
     for name in ("lend_timeout", "post_quorum_timeout", "conn_timeout"):
         it.configure("app:proxy-server", name, 60)
     for kind in ("container", "object"):

@@ -72,7 +72,7 @@ def test_expired_objects_go_though_a_node_is_down_in_between(tmp_path):
             "they have left the disk of the node that was down",
             PATIENCE_S,
         )
-        # Its container's copy is behind until it is brought up to date; any copy may be asked.
+        # Its container replica is outdated until it is repaired, and a read may reach any replica.
         until(
             lambda: all(names_listed(cluster) == ["stays"] for _ in range(8)),
             "they have left every copy of the listing",
@@ -85,7 +85,7 @@ def test_expired_objects_go_though_a_node_is_down_in_between(tmp_path):
 @pytest.mark.long
 def test_a_replica_that_missed_a_longer_life_cannot_end_the_object(tmp_path):
     """Its X-Delete-At is the old one: alone it would take the expirer's delete, and the tombstone would spread."""
-    # Nobody repairs the replica, or removes the old entry of the queue, before the expirer comes.
+    # No daemon repairs the replica or removes the old queue entry before the expirer runs.
     with make_cluster(tmp_path, object_replicator=3600, object_updater=3600) as cluster:
         disks = Disks(cluster)
         assert cluster.request("PUT", "/c")[0] == 201

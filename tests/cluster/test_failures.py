@@ -66,8 +66,10 @@ class Site:
             assert self.must(200, "GET", f"/{container}/{name}").body == body, name
 
     def settle(self, container, names, away=()):
-        """Wait until the listing of every replica is right, but for those of nodes that are away: a row that a replica
-        missed is brought by the updater or by replication."""
+        """Waits until the listing of every replica is correct, except on the nodes in `away`.
+
+        The updater or the replicator delivers the rows that a replica has missed.
+        """
         until(
             lambda: all(found == set(names) for found in self.listings(container, away).values()), f"{names} are listed"
         )
@@ -277,7 +279,7 @@ def test_a_container_made_through_one_worker_is_seen_by_all(four_workers):
     site = four_workers
     assert statuses(site, "PUT", "/made/o", b"x") == {404}
     site.must(201, "PUT", "/made")
-    # Uploads of one name at the same moment: the older ones are told 202.
+    # Of concurrent uploads to one name, the older ones get 202.
     assert statuses(site, "PUT", "/made/o", b"x") <= {201, 202}
     site.must(204, "DELETE", "/made/o")
     site.must(204, "DELETE", "/made")

@@ -49,7 +49,8 @@ def test_three_machines_become_one_cluster(machines):
         until(lambda put=put, name=name: put("PUT", name, b"x" + name.encode())[0] == 201, "an object is stored")
     for machine in machines.all:
         for other in machines.all:
-            # Until then what the old ring has put on one node cannot be brought to a majority: 503, and nothing else.
+            # Until then, data that the old ring placed on one node cannot be repaired to a majority, which gives only
+            # 503.
             path = f"/c/{other.name}"
             assert until(partial(body_unless_503, machine, path), "an object is read") == [f"x{path}".encode()]
     # No secret of any of them is in a log, and none was printed but the token.

@@ -47,7 +47,7 @@ class Client:
         body = next(self._bodies).encode()
         if self.ask("PUT", name, {"If-None-Match": "*"}, body)[0] == 201:
             return body
-        # An answer that did not come, or said that nobody knows, may have been a success.
+        # A request with a missing or indeterminate response may still have succeeded.
         status, _, found = self.ask("GET", name)
         return found if status == 200 and found.startswith(f"{self.number}.".encode()) else None
 
@@ -59,7 +59,7 @@ class Client:
 
 
 class Turns:
-    """What whoever holds the lock changes: it is right only if nobody else does so at the same time."""
+    """State that the lock's owner changes. It stays correct only under mutual exclusion."""
 
     def __init__(self):
         self.taken = self.total = 0

@@ -95,7 +95,7 @@ def test_of_users_only_reseller_administrators_are_answered(cluster, group, stat
     token = until(lambda: cluster.ask("GET", "/auth/v1.0", credentials).header("x-auth-token"), "the user is known")
 
     def is_known_to_all():
-        """Each connection goes to any of the workers; one that does not know the user yet would refuse everybody."""
+        """A connection may reach any worker, and a worker that does not know the user yet would refuse it."""
         account = f"/v1/AUTH_ops{status}"
         return all(cluster.ask("GET", account, {"X-Auth-Token": token}).status in (200, 204) for _ in range(20))
 

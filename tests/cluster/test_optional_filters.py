@@ -21,7 +21,7 @@ def cluster(tmp_path_factory):
         made.configure(f"filter:{name}", "use", f"egg:objstore#{name.replace('-', '_')}")
         if name in ("cname_lookup", "domain_remap"):
             made.configure(f"filter:{name}", "storage_domain", "objects.example")
-    # Nobody listens there: what has to be looked up cannot be.
+    # No server listens there, so every lookup fails.
     made.configure("filter:cname_lookup", "nameservers", "127.0.0.1:1")
     made.configure("pipeline:main", "pipeline", "healthcheck recon backend_ratelimit object-server", kind="object")
     made.configure("filter:backend_ratelimit", "use", "egg:objstore#backend_ratelimit", kind="object")

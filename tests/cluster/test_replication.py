@@ -37,7 +37,7 @@ def cluster(request, tmp_path):
 
 
 class Disks:
-    """What lies on the disks of a cluster."""
+    """The contents of a cluster's drives."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster

@@ -111,7 +111,7 @@ def test_the_database_of_another_container_lies_in_its_place(scene, cluster):
     shutil.copy(other, file)
     cluster.start_node(node)
     scene.round()
-    # What to do with it is for a human: it is set aside here, as somebody does who reads the log.
+    # This needs an operator's decision. The test moves the file away, as an operator would after reading the log.
     if "path does not match its name" in scene.site.logs():
         remove(file)
     scene.heal()

@@ -76,7 +76,7 @@ def test_every_daemon_is_killed_in_the_middle_of_its_pass(scene):
 def test_rsync_is_killed_in_mid_transfer(scene, rsync_program):
     cluster = scene.site.cluster
     scene.ledger.container("c")
-    body = os.urandom(SMALL_BYTES + 1)  # Less would go in-band.
+    body = os.urandom(SMALL_BYTES + 1)  # A smaller body would use ssync.
     scene.ledger.put("c", "large", b"small as yet")
     scene.heal()
     away = scene.homes("c", "large")[0]

@@ -50,7 +50,7 @@ def scene(whole):
 
 
 def of(scene, node):
-    """What a client of this node's proxy is told, in the same ledger."""
+    """Returns a client of this node's proxy that records its responses in the same ledger."""
     ledger = Ledger(scene.site.through(node).request)
     ledger.expected = scene.ledger.expected
     return ledger
@@ -77,7 +77,7 @@ def test_both_halves_are_written_to(scene):
     with scene.site.network.split(LEFT, RIGHT):
         left.put("halves", "of-left", b"left")
         right.put("halves", "of-right", b"right")
-        # Of one name the later write wins, whoever took it; a delete is a write.
+        # The later write to a name wins, whichever side accepted it. A delete is a write.
         left.put("halves", "o0", b"left, earlier")
         right.put("halves", "o0", b"right, later")
         right.put("halves", "o1", b"right, earlier")
@@ -133,7 +133,7 @@ def test_a_node_that_nobody_hears_refuses_writes_and_the_others_go_on(scene):
 @pytest.mark.long
 @pytest.mark.parametrize("deaf", ["n1", "n3"])
 def test_a_link_is_cut_one_way(scene, deaf):
-    """It sends and is heard, and never hears an answer."""
+    """The node's packets arrive, but it never receives a response."""
     name = f"one-way-{deaf}"
     fill(scene, name)
     with scene.site.network.deaf(deaf, [node for node in NODES if node != deaf]):

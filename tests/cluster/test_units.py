@@ -165,7 +165,7 @@ class Node:
         self._wait(started, lambda name: started[name].is_ready(), "ready")
 
     def use(self) -> None:
-        """Everybody who answers requests gets one."""
+        """Sends one request to every server."""
         self._try([AGENT], self._machine.join_token)
         self._try(SERVERS, self._write_and_read)
         self._try([CONSOLE], self._open_page)

@@ -59,7 +59,7 @@ class Swift:
     _known: dict[str, User] = field(default_factory=dict)
     secrets: Secrets = field(default_factory=Secrets)
     is_thrown_away: bool = False
-    """Whether nobody will miss order in this endpoint after the run."""
+    """Whether the endpoint is discarded after the run, so that it needs no clean-up."""
 
     def __getattr__(self, name: str) -> User:
         if name not in self.users and name != "anonymous":
@@ -98,8 +98,10 @@ class Swift:
         return User(self, user, answer.headers["x-auth-token"], account)
 
     def newcomer(self) -> User:
-        """Nobody, where the endpoint is on this machine from an address that has not asked before: wrong keys make all
-        who come from an address wait."""
+        """Returns an anonymous client, with a new source address if the endpoint is local.
+
+        Wrong keys throttle all clients from the same address.
+        """
         host, _ = self.address
         number = next(_newcomers)
         return User(self, source=f"127.1.{number // 250}.{number % 250 + 1}" if host.startswith("127.") else "")
@@ -110,7 +112,7 @@ class Swift:
 
 
 class User:
-    """Somebody who asks. name: as an ACL names it; account: its own."""
+    """A client. name: Its name in ACLs. account: Its own account."""
 
     def __init__(self, swift: Swift, name: str = "", token: str = "", account: str = "", source: str = "") -> None:
         self.swift = swift
@@ -143,7 +145,7 @@ class User:
                 if attempt == 2 or is_chunked:
                     raise
             except BaseException:
-                self.close()  # Where an answer broke off, nobody knows what comes next.
+                self.close()  # After a truncated response, the state of the connection is unknown.
                 raise
         raise AssertionError
 

@@ -42,9 +42,11 @@ class Commands:
 
 @contextmanager
 def relay(address, *, after_bytes, direction, times=1, stalls=False):
-    """A (host, port) that passes everything on to `address`; a connection over which more than after_bytes have come
-    (direction "down") or gone ("up") is cut, `times` times in all; stalls: it falls silent instead. The list it gives
-    counts the cuts."""
+    """Runs a relay to `address`, and provides its (host, port) and a list that counts the cuts.
+
+    A connection is cut after more than after_bytes have passed in `direction`, "down" or "up". This happens `times`
+    times in total. With `stalls`, the connection hangs instead.
+    """
     ending = threading.Event()
     listener = socket.create_server(("127.0.0.1", 0))
     cuts, lock, threads, open_sockets = [], threading.Lock(), [], []

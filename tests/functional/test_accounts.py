@@ -151,7 +151,7 @@ def test_an_account_acl_is_shown_to_admins_alone(swift, owner, admitted):
 
 @pytest.mark.parametrize("method", ["PUT", "POST"])
 def test_settings_of_a_container_that_are_the_owners_alone(owner, swift, container, admitted, method):
-    """Whoever has read-write changes plain metadata; what opens a container to others keeps its value."""
+    """A read-write user can change plain metadata, but not the settings that open a container to others."""
     owner.post(container, headers={"X-Container-Meta-Temp-URL-Key": "key-of-the-owner", "X-Container-Write": "a"})
     admitted("read-write")
     headers = {

@@ -79,7 +79,7 @@ def test_a_header_that_names_no_prefix_is_refused(owner, container, method, valu
 
 
 def test_a_post_leaves_a_large_object_one(owner, container):
-    """All else that it does not name goes. Whoever means the manifest says so."""
+    """A POST removes all other metadata that it omits. The manifest changes only if the POST names it."""
     kept = {"X-Object-Manifest": f"{container}/p/", "X-Object-Meta-A": "a", "Cache-Control": "no-store"}
     owner.put(f"{container}/posted", body=b"own", headers=kept)
     for headers, body in (
@@ -104,7 +104,7 @@ def test_percent_encoded_names(owner):
 
 
 def test_a_pointer_gives_no_right_to_what_it_points_at(swift, owner):
-    """CVE-2015-5223: whoever may only write a manifest does not read through it."""
+    """CVE-2015-5223: a user who may only write a manifest cannot read through it."""
     secret, own = (
         owner.new_container(),
         owner.new_container({"X-Container-Read": ".r:*", "X-Container-Write": swift.member.name}),

@@ -15,7 +15,7 @@ def limits(swift):
 
 @pytest.fixture
 def place(request, swift, owner, shelf):
-    """Posts metadata to an account that nobody else uses, to an object, or to a container of this test alone."""
+    """Posts metadata to an otherwise unused account, to an object, or to a container of this test."""
     owner.upload(shelf, "o", b"x", {"X-Object-Meta-Before": "x"})
     stranger = swift.stranger
 

@@ -54,7 +54,7 @@ def key(owner):
 
 
 def by_link(swift, key, method, *path, more="", **options):
-    """A request of nobody's with a temporary URL. more: of the query, beginning with &."""
+    """Sends an anonymous request with a temporary URL. more: Additional query parameters, beginning with &."""
     target, expires = swift.owner.path(*path), int(time.time()) + 600
     message = f"{method}\n{expires}\n/v1/{swift.home}/{'/'.join(path)}"
     signature = hmac.digest(key, message.encode(), "sha256").hex()
@@ -121,7 +121,8 @@ def test_a_static_link_to_a_large_object_names_the_etag_of_its_manifest(owner, l
 
 
 def test_the_row_of_a_static_link_to_a_large_object_has_its_etag(owner, large, other):
-    """As the manifest's own row: behind one link or two, copied, and brought back from an archive."""
+    """The row matches the manifest's own: behind one or two links, after a copy, and after a restore from an
+    archive."""
     own = next(row for row in owner.listing(large) if row["name"] == "slo")
     static = {"X-Symlink-Target-Etag": own["hash"]}
     place = owner.new_container({"X-Versions-Location": other})
@@ -383,7 +384,7 @@ def test_a_bulk_delete_of_a_manifest_leaves_its_segments(owner, large, name):
 
 @pytest.mark.parametrize("query", ["", "&async=on"])
 def test_a_large_object_is_deleted_with_its_segments_through_no_link(owner, large, other, query):
-    """A link that is deleted takes nothing along: what it leads to is somebody else's to delete."""
+    """Deleting a link deletes nothing else. Its target has to be deleted directly."""
     owner.put(other, "link", headers=link_to(large, "slo"))
     owner.put_manifest(f"{other}/outer", [{"path": f"/{other}/link"}])
     for name in ("link", "outer"):
@@ -416,7 +417,7 @@ def test_a_link_takes_no_bytes_of_a_quota(owner, large):
 def test_a_site_of_things_that_stand_for_something(swift, owner, large, name):
     if name == "link":
         owner.put(large, "link", headers=link_to(large, "slo"))
-    # Whoever reads a dynamic large object lists its segments.
+    # Reading a dynamic large object lists its segments.
     readers = ".r:*,.rlistings" if name == "dlo" else ".r:*"
     headers = {"X-Container-Read": readers, "X-Container-Meta-Web-Index": name}
     assert owner.post(large, headers=headers).status == 204

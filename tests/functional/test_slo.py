@@ -189,7 +189,8 @@ def test_a_manifest_that_is_too_long(swift, owner, segments):
     start = json.dumps([{"path": f"/{segments}/2"}]).encode()
     for size, status in ((most, 201), (most + 1, 413)):
         body = start[:-1] + b" " * (size - len(start)) + b"]"
-        # In chunks: of a length that is told to be too long nothing is read, and whoever sends it all is cut off.
+        # Use chunks. The server reads nothing of a body whose declared length is too large, and disconnects a client
+        # that sends it.
         answer = owner.put(f"{segments}/long?multipart-manifest=put", body=iter([body]))
         assert answer.status == status
     assert owner.get(f"{segments}/long").body == b"cc"

@@ -29,7 +29,7 @@ _QUIET_S = 10.0
 
 @dataclass(frozen=True)
 class Question:
-    """user: "" for anybody. port: of a storage server; 0: the proxy."""
+    """A request. user: "" for an anonymous client. port: That of a storage server, or 0 for the proxy."""
 
     target: str
     method: str = "GET"
@@ -150,6 +150,6 @@ def _of_versions(cluster: Cluster, container: str, user: str) -> Iterator[Questi
 
 
 def temporary_url(target: str, key: str, expires: int) -> Question:
-    """A GET by whoever has the link."""
+    """Returns an anonymous GET with a temporary URL."""
     signature = hmac.new(key.encode(), f"GET\n{expires}\n{target}".encode(), hashlib.sha256).hexdigest()
     return Question(f"{target}?temp_url_sig={signature}&temp_url_expires={expires}", user="")

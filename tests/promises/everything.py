@@ -143,7 +143,7 @@ def leave_undone(cluster: Cluster) -> None:
     _shard_ranges(disks)
     _damage(disks)
     _with_a_node_down(cluster, owner)
-    # Nobody asks for these rows before everything is killed: they stay in the pending files of their databases.
+    # No request reads these rows before the processes are killed, so they stay in their databases' pending files.
     for number in range(3):
         owner("PUT", f"/site/pending{number}", b"pending")
 

@@ -47,8 +47,8 @@ def is_alive(change):
 
 
 def check_step(before, after, change):
-    """One replica of a partition moves, lost ones apart; a drive that was not said to be lost keeps what it had until
-    somebody else has it."""
+    """At most one replica of a partition moves, apart from lost ones. A drive that is not declared lost keeps its data
+    until another drive has it."""
     going = {device.id for device in affected_devices("object", before, change)}
     places = {device.id: (device.ip, device.device) for device in after.live_devices()}
     for partition in range(before.partition_count):

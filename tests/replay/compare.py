@@ -85,7 +85,7 @@ def _is_parsed(expected: Expected, answer: Answer) -> bool:
 
 
 def _hides_length(expected: Expected, is_head: bool) -> bool:
-    """The length of a document whose text we may space differently, told without the document."""
+    """Returns whether a response gives only the length of a document that we may space differently."""
     return is_head and _media_type(expected.headers or {}) in _PARSERS
 
 
@@ -117,7 +117,7 @@ def _headers(expected: Expected, answer: Answer, values: Values, *, length_may_d
         if name == "content-length" and length_may_differ and ours and theirs:
             continue
         if name == "connection" and not theirs and answer.status and answer.status >= 400:
-            # A refusal may end the connection: its body was not read, and what follows cannot be told from it.
+            # A refusal may close the connection, because its unread body cannot be distinguished from the next request.
             continue
         if not ours:
             yield f"header {name}: expected {theirs}, got none"
@@ -177,7 +177,7 @@ def body_bytes(body: Any, values: Values) -> bytes:
 
 def _parsed_differences(expected: str, got: bytes) -> list[str]:
     try:
-        # Told apart by the first character: an answer of the wrong kind is a difference, not a crash.
+        # The first character selects the parser. A response of the wrong kind is a difference, not a crash.
         parse = _xml_tree if expected.lstrip().startswith("<") else json.loads
         wanted = parse(_shielded(expected)) if parse is _xml_tree else parse(expected)
         found = parse(to_text(got))

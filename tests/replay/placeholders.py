@@ -35,7 +35,7 @@ _BOUNDARY = r"[0-9a-zA-Z'()+_,./:=?-]{32,70}"
 
 
 class UnknownPlaceholder(Exception):
-    """A case asks for a value that nobody has."""
+    """A case uses a placeholder that has no value."""
 
 
 class Values:

@@ -129,8 +129,11 @@ class Target:
                 self._expect(self.send_as(user, "DELETE", path), path, {204})
 
     def settle(self, patience_s: float, poll_s: float) -> None:
-        """Until the accounts say of themselves what their containers say, several times in a row, because any replica
-        may answer; or until the patience is over: then the next step shows what is wrong."""
+        """Waits until the accounts' totals match their containers, several times in a row because any replica may
+        respond.
+
+        It returns silently after the timeout, and the next step then shows the difference.
+        """
         end, in_a_row = time.monotonic() + patience_s, 0
         while in_a_row < SETTLED_READS and time.monotonic() < end:
             if all(map(self._is_settled, ("tester", "other"))):

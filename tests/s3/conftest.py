@@ -128,7 +128,7 @@ def domain(request):
 
 @pytest.fixture(scope="package")
 def new_name():
-    """Gives names for buckets that nobody has."""
+    """Generates unused bucket names."""
     run = uuid.uuid4().hex[:10]
     return lambda: f"suite-{run}-{next(_numbers)}"
 

@@ -52,7 +52,7 @@ def opened(request, made, main):
 
 @pytest.fixture(params=["alt", "nobody"])
 def who(request):
-    """(name, client) of somebody else."""
+    """The name and client of a caller other than the owner."""
     return request.param, request.getfixturevalue(request.param)
 
 

@@ -131,7 +131,7 @@ def _keep_versions(client, key):
 
 
 def _sure(ask):
-    """The answer of one who asks again when told to."""
+    """Returns the response of a client that retries when the server asks it to."""
     for _ in range(20):
         answer = ask()
         if answer.status not in (409, 503):

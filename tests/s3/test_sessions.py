@@ -163,7 +163,7 @@ def test_a_policy_says_all_that_they_may_do(limited, filled, action, use):
 
 
 def test_who_may_only_write_copies_nothing(limited, main, filled):
-    """CVE-2026-39360: the source of a part was read with nobody's rights."""
+    """CVE-2026-39360: the source of a part was read without checking the caller's permissions."""
     client, source = limited(Action="s3:PutObject"), {"x-amz-copy-source": f"{filled}/a"}
     assert client.put(f"{filled}/copied", headers=source).status == 403
     begun = client.ask("POST", f"{filled}/copied?uploads").xml.findtext("UploadId")
@@ -173,7 +173,7 @@ def test_who_may_only_write_copies_nothing(limited, main, filled):
 
 
 def test_a_policy_about_some_keys(limited, filled):
-    """As the keys are given to somebody who has a folder of his own."""
+    """The credentials are restricted to one user's own folder."""
     client = limited(Action="s3:*", Resource=f"arn:aws:s3:::{filled[1:]}/home/*")
     assert client.put(f"{filled}/home/a", b"x").status == client.get(f"{filled}/home/a").status == 200
     for method, target in (("GET", "/a"), ("PUT", "/b"), ("GET", "?prefix=home/"), ("DELETE", ""), ("PUT", "")):

@@ -28,7 +28,7 @@ def test_a_name_without_an_address_is_an_error(name):
 def test_each_address_has_its_share_of_the_time_that_is_left():
     start = monotonic()
     shares = [turn_ends - start for _, turn_ends in with_deadlines(FOUR, start + 1000)]
-    # Nobody used any of the time, so that it is shared by fewer and fewer.
+    # No attempt used any time, so the time is divided among fewer and fewer addresses.
     assert shares == pytest.approx([250, 333.3, 500, 1000], abs=1)
 
 

@@ -69,7 +69,7 @@ def client():
 
 @pytest.fixture
 def peers():
-    """peer(*pieces) -> (node, what it heard)."""
+    """peer(*pieces) -> (node, received bytes)."""
     with ExitStack() as stack:
         yield lambda *pieces: stack.enter_context(raw_peer(pieces))
 

@@ -61,8 +61,10 @@ class Store:
 
 
 def conversation(seed):
-    """What clients of such a store are told. Each request is done at some moment before its answer; where that is lost,
-    sooner or later, or never."""
+    """Returns a history of such a store. Each request takes effect at some moment before its response.
+
+    If the response is lost, the request takes effect at any later time, or never.
+    """
     chance = random.Random(seed)
     asked = [(0.1, 0.0, 0.2, Request(Verb.PUT, STAYS, 0, "c")), (0.4, 0.3, 0.5, Request(Verb.PUT, CHURNED, 0, "k"))]
     for client in range(4):

@@ -30,7 +30,7 @@ class Earlier:
     places: tuple[str, ...]
 
     def put_to_server(self, address: tuple[str, int]) -> int:
-        """To every place, as a proxy did; the worst status. No container hears of it."""
+        """Stores the object in every place, as a proxy did, without container updates. Returns the worst status."""
         own = {"X-Timestamp": self.timestamp, "X-Backend-Storage-Policy-Index": self.policy}
         return max(self._put(place + self.name, own, address) for place in self.places)
 

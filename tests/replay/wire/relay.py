@@ -72,8 +72,10 @@ def play(lines: Sequence[Line], proxy: tuple[str, int], token: str, taps: Mappin
 
 
 def _are_all(heard: Sequence[Heard], recorded: Sequence[Line], status: int) -> bool:
-    """Whether nothing is missing any more: every change, and a read where there was one (nobody is asked again for what
-    is known to be absent)."""
+    """Returns whether all expected requests have arrived: every change, and a read if one was recorded.
+
+    The proxy does not query again for something that it knows to be absent.
+    """
     asked = sum(each.method in READS for each in heard)
     reads = sum(line.request.method in READS for line in recorded)
     return len(heard) - asked >= len(recorded) - reads and (bool(asked) or not reads or status == 404)

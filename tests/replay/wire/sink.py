@@ -27,7 +27,7 @@ class Heard:
 
 
 class Sink:
-    """Listens on a port of its own while entered. `answer`: the status for a request; 201 unless told otherwise."""
+    """Listens on its own port within a `with` block. `answer` gives the status for a request, by default 201."""
 
     def __init__(self) -> None:
         self.heard: list[Heard] = []
@@ -78,7 +78,7 @@ class Sink:
         self._thread.join()
 
     def take(self, count: int, *, timeout_s: float) -> list[Heard]:
-        """What was heard since the last take, once it is `count` requests or `timeout_s` have passed."""
+        """Returns the requests since the last call, once there are `count` of them or `timeout_s` has passed."""
         with self._changed:
             self._changed.wait_for(lambda: len(self.heard) >= count, timeout=timeout_s)
             heard, self.heard = self.heard, []

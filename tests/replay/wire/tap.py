@@ -15,7 +15,7 @@ QUIET_S = 0.05
 
 
 class _Stream:
-    """What one connection brought and nobody has taken yet."""
+    """The bytes of one connection that have not been consumed yet."""
 
     def __init__(self) -> None:
         self.data = bytearray()

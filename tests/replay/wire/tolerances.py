@@ -80,8 +80,8 @@ SHAPED_REQUEST_HEADERS: Mapping[str, str] = {
     "if-unmodified-since": "date",
 }
 
-# Operations that stand on things done without a tap, or in recordings that are not replayed: what their answers tell of
-# them is not compared (rows are brought to the recorded state first where a whole listing was recorded).
+# Operations that depend on unrecorded actions, or on recordings that are not replayed. The parts of their responses
+# that reflect those actions are not compared. If a whole listing was recorded, the rows are first set to that state.
 GAPS: Mapping[str, str] = {
     "container.get-json": "objects d0/* and d1/* were uploaded without a tap",
     "container.get-params": "objects d0/* and d1/* were uploaded without a tap",
@@ -155,7 +155,7 @@ FREE_PARAMETERS: Mapping[str, str] = {
     "symlink": "read by the symlink filter alone, which takes it away",
     "versions": "read by the versioning filter alone, which takes it away",
 }
-# Operations of which the recording kept one request for several servers that were told of different peers.
+# Operations for which the recording kept one request for several servers that were given different peers.
 TOLD_ALIKE: Mapping[str, str] = {
     "footers": "same_to keeps the first server's X-Container-Host and X-Backend-Clean-Expiring-Object-Queue",
 }

@@ -45,7 +45,7 @@ class Checkout:
         return subprocess.run(command, cwd=cwd, env=environ, capture_output=True, text=True)
 
     def installations(self):
-        """What pip was told to install since the last call, a list of words each."""
+        """Returns the arguments of each pip installation since the last call."""
         called = self.root / "called"
         lines = called.read_text().splitlines() if called.exists() else []
         called.unlink(missing_ok=True)

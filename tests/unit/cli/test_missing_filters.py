@@ -26,7 +26,7 @@ OPTIONAL = {
     "etag_quoter": [("POST", "/c", "", {"X-Container-Rfc-Compliant-Etags": "true"})],
 }
 NO_MEANING = frozenset({"healthcheck", "proxy_logging", "memcache", "ratelimit", "tempauth"})
-"""Filters of the default pipeline that ask nothing of a client's request but what everybody has to say."""
+"""Filters of the default pipeline that interpret only what every request contains."""
 
 
 @pytest.fixture(scope="module")

@@ -82,7 +82,7 @@ def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_
     for _ in range(3):
         first.round()
     assert phases(agents) == [RotationPhase.ANNOUNCED, RotationPhase.SETTLED, RotationPhase.ANNOUNCED]
-    # Everybody is heard meanwhile, also commands of a node that knows the old key only.
+    # Meanwhile all nodes are accepted, including commands of a node that has only the old key.
     assert is_heard_with(agents, old, first) and is_heard_with(agents, old, third)
     assert "n2 has not confirmed it yet; the old key stays valid until then" in rotate(agents)
     second.start()

@@ -41,7 +41,7 @@ def is_cut(agents, node, after, *, is_lost):
 
 
 def check(agents, holder, follower):
-    """One holder, whom both know, whose rings belong to builders, and are at the other, too."""
+    """Checks that both nodes agree on one coordinator, whose rings match its builders and are on the other node too."""
     holder.round()
     assert read(holder.etc).holder == read(follower.etc).holder == holder.id
     assert RingCoordinator(holder.etc).foreign() == []

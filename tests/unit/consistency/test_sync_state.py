@@ -28,7 +28,7 @@ class Drive:
         return SyncStateStore(self.path.parent, self.memory, datadir, self.clock)
 
     def has(self, votes=None):
-        """Partitions with a vote."""
+        """Returns the partitions that are in sync."""
         votes = votes or self.votes()
         return [partition for partition in range(8) if votes.has("d1", str(partition))]
 

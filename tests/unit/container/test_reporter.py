@@ -72,7 +72,7 @@ def test_counts_are_told_to_all_replicas_once(tmp_path):
 
 
 def test_container_on_a_handoff_is_not_reported(tmp_path):
-    """It may be behind, and the account takes what it hears last."""
+    """A handoff may be outdated, and the account keeps the last report that it receives."""
     accounts, asked = Accounts(), []
 
     def is_handoff(device, partition):

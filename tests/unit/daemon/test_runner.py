@@ -166,7 +166,7 @@ def test_a_recon_directory_that_cannot_be_written_stops_nothing(tmp_path, caplog
 
 
 def test_what_recon_did_not_take_is_told_while_the_next_pass_is_waited_for(tmp_path, monkeypatch, caplog):
-    """Somebody held the lock too long, say: with a long interval nobody would hear of the pass for hours."""
+    """If another process held the lock too long, a long interval would otherwise hide the pass's report for hours."""
     monkeypatch.setattr(runner_module, "REPORT_RETRY_S", 0.01)
     (tmp_path / "recon").write_text("in the way of the directory")
     listed = ListedPass(jobs("a"), entries={"object_tester_sweep": 1.5})

@@ -51,7 +51,7 @@ class CountingFs(Fs):
 
 
 class FailingFs(Fs):
-    """Says `code` to whoever changes something, once it fails."""
+    """Once it is failing, raises `code` for every modification."""
 
     code = 0
 
@@ -263,7 +263,7 @@ def test_who_takes_the_two_locks_the_other_way_round_is_given_way(tmp_path, chan
 
 
 def is_held(path):
-    """Whether somebody has SQLite's lock for changes."""
+    """Returns whether any connection holds SQLite's write lock."""
     connection = sqlite3.connect(path, timeout=0, isolation_level=None)
     try:
         connection.execute("BEGIN IMMEDIATE")

@@ -205,7 +205,7 @@ def test_pipelined_requests_are_told_apart(running, app):
 
 
 def test_a_body_sent_without_its_100_is_not_taken_for_a_request():
-    """The final answer came instead of the 100: whether the client still sends the body, nobody can know."""
+    """The final response replaced the 100, so the server cannot know whether the client still sends the body."""
 
     def refuses(environ, start_response):
         start_response("409 Conflict", [("Content-Length", "0")])

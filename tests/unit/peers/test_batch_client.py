@@ -28,7 +28,7 @@ def three(first=200):
 
 @pytest.fixture
 def peers():
-    """Starts peers: peer(*pieces) -> (node, what it heard)."""
+    """Starts peers: peer(*pieces) -> (node, received bytes)."""
     with ExitStack() as stack:
         numbers = iter(range(1, 99))
         yield lambda *pieces: stack.enter_context(raw_peer(pieces, next(numbers)))

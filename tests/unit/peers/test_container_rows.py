@@ -21,7 +21,7 @@ HEADERS = {"x-timestamp": "0000000005.00000", "x-size": "3"}
 
 
 class Container:
-    """A container server that answers what it is told: (status, headers) for each method."""
+    """A container server with a scripted (status, headers) for each method."""
 
     def __init__(self):
         self.answers = {}

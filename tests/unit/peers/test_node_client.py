@@ -21,7 +21,7 @@ OK = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
 
 @pytest.fixture
 def peers():
-    """Starts peers (tests.support.raw_peers.raw_peer): peer(*pieces) -> (node, what it heard)."""
+    """Starts peers (tests.support.raw_peers.raw_peer): peer(*pieces) -> (node, received bytes)."""
     with ExitStack() as stack:
         yield lambda *pieces: stack.enter_context(raw_peer(pieces))
 

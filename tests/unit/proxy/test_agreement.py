@@ -73,7 +73,7 @@ def test_who_has_what_a_majority_has(count, answers, holders, spread):
 @pytest.mark.parametrize(
     ("count", "answers", "voteless", "holders", "spread"),
     [
-        # It may have had 6, with the one who is silent.
+        # It may have had 6, together with the unresponsive replica.
         (3, [NOTHING, there(5)], (0,), (), None),
         (3, [there(5), there(5)], (0,), (), None),
         (3, [there(5), there(5), there(5)], (0,), (0, 1, 2), None),
@@ -101,7 +101,7 @@ def test_a_name_that_only_a_copy_without_a_vote_has_heard_of_is_not_there():
 
 
 def levelled(agreement):
-    """As a read does it: copies are brought until somebody has the answer."""
+    """Performs read repairs until the quorum has a result, as a read does."""
     for _ in range(20):
         if holders := agreement.holders():
             return holders

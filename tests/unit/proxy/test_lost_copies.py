@@ -50,7 +50,7 @@ def lose(nodes, number, kind):
 
 
 def catch_up(nodes, number, kind):
-    """As the replicator of the node does; how many partitions are left without a vote."""
+    """Runs a backfill as the node's replicator does. Returns the number of partitions that are still stale."""
     clock, timeouts = SystemClock(), Timeouts(5.0, 20.0)
     calls = ReplicateCalls(NodeClient("test", timeouts))
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=5.0, node_timeout_s=20.0)

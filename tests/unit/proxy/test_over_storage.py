@@ -256,7 +256,7 @@ def test_an_internal_client_may_dictate_the_timestamp(proxy, container):
 
 def test_an_older_put_is_accepted_and_changes_nothing(proxy, container):
     proxy.put(f"{container}/o", body=b"new")
-    for body, etag in ((b"old", hashlib.md5(b"old").hexdigest()), (BIG, None)):  # None: nobody has read it.
+    for body, etag in ((b"old", hashlib.md5(b"old").hexdigest()), (BIG, None)):  # None: the body has not been read.
         answer = proxy.put(f"{container}/o", {"X-Timestamp": "1500000000.00000"}, body=body)
         assert (answer.status, answer.headers.get("etag")) == (202, etag)
         assert answer.headers["last-modified"] == "Fri, 14 Jul 2017 02:40:00 GMT"
@@ -423,7 +423,7 @@ OWNERS_ALONE = {
 
 
 def _may_write(request):
-    """An auth filter that lets somebody in who owns nothing."""
+    """An auth filter that admits a user who owns nothing."""
     request.environ[OWNER] = False
 
 
@@ -562,7 +562,7 @@ def test_a_frozen_node_is_left_alone_until_it_goes_on_and_then_used_again(tmp_pa
         nodes.start(away.id)
         for node in primaries:
             eventually(lambda node=node: not services.errors.is_limited(node), f"{node} is trusted")
-        # One, unless this machine is so busy that another node was silent too: then the frozen one is the last resort.
+        # Normally one. If another node also times out on a busy machine, the frozen node is tried as a last resort.
         assert puts(nodes, "object", "/c/o").count(away.id) <= 5
         nodes.seen.clear()
         assert proxy.put("/v1/AUTH_a/c/o", body=b"back").status == 201

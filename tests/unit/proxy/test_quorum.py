@@ -163,7 +163,7 @@ def test_a_write_is_split_when_a_quorum_has_answered_and_does_not_agree(statuses
         ((), (201, 201), 503),
         ((503,), (201, 201), 503),
         ((409,), (201, 409), 409),
-        # One has missed the DELETE, and the one without a vote has forgotten it; or so it is with the PUT.
+        # One replica has missed the DELETE and the stale one has lost it, or the same has happened to the PUT.
         ((404, 204), (204,), 503),
         ((404, 204), (404,), 503),
         ((404, 404), (204,), 404),

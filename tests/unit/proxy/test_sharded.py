@@ -280,7 +280,7 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
 def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root_has_counted(site):
     sharding = site.sharding().begin().finish()
     site.restart_proxy()
-    # The root hears of no change, except from the proxy.
+    # The root receives changes only from the proxy.
     site.nodes.refuses = lambda kind, node, environ: environ.get("HTTP_USER_AGENT", "").startswith("container-server")
     site.put("z")
     assert site.counts() == (0, 0)

@@ -62,7 +62,7 @@ def nodes(tmp_path):
 
 @pytest.fixture
 def late(nodes):
-    """A proxy that has not heard that D has taken the place of C; nor has C."""
+    """A proxy that does not know yet that D has replaced C. C does not know it either."""
     own = nodes.directory / "late"
     assign(nodes.directory, BEFORE)
     shutil.copytree(nodes.directory, own, ignore=shutil.ignore_patterns("node*"))

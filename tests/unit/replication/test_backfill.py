@@ -62,7 +62,7 @@ class Node:
         return {partition for partition in range(8) if self.votes.has("d1", str(partition))}
 
     def run_pass(self, ring=RING):
-        """How many partitions are left without a vote."""
+        """Runs a pass and returns the number of partitions that are still stale."""
         lacking = self.catching_up.lacking("d1", ring, OWN)
         return 0 if lacking is None else self.catching_up.catch_up("d1", lacking)
 
@@ -114,7 +114,7 @@ def test_a_partition_that_the_rings_bring_has_to_arrive_and_one_they_take_has_to
     moved = make_ring(devices=5, part_power=3)
     assigned = {0, 3, 4, 5}
     assert (node.run_pass(moved), node.has()) == (1, ASSIGNED & assigned)
-    assert node.peers.asked == []  # Somebody may still write by the ring before.
+    assert node.peers.asked == []  # A proxy may still write by the previous ring.
     node.clock.advance(RING_KNOWN_S)
     assert (node.run_pass(moved), node.has()) == (0, assigned)
     node.run_pass()

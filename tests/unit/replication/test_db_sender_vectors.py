@@ -111,7 +111,8 @@ def live(rows):
 
 
 def names_of(talk, is_account):
-    """Names of a peer's database that answered, else any: the peer was not told them."""
+    """Returns the names of a peer's database that responded, or arbitrary ones, because the peer never receives
+    them."""
     body = talk[0]["response"]["body"]
     if talk[0]["response"]["status"] != 200:
         return ("AUTH_wire",) if is_account else ("AUTH_wire", "c")

@@ -27,7 +27,7 @@ def question(body):
 
 
 class Servers:
-    """Of each node, the stamps of its partitions. asked: nodes, in order."""
+    """The change tokens of each node's partitions. asked: The nodes that were queried, in order."""
 
     def __init__(self, stamps):
         self.stamps = stamps

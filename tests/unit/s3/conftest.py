@@ -12,7 +12,7 @@ def s3(nodes):
 
 @pytest.fixture
 def site(s3):
-    """The same by the Storage API."""
+    """A Swift API client of the same site."""
     return s3.swift
 
 

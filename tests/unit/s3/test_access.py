@@ -166,7 +166,7 @@ def test_an_objects_acl_holds_for_both_apis_and_survives_what_it_does_not_concer
     found = site.s3(MAIN, "GET", f"/{name}/o")
     assert (found.body, found.headers["x-amz-meta-color"]) == (b"seen", "red")
     assert site.swift(STRANGER, "GET", f"/{name}/o").body == b"seen"
-    # A client of the Storage API that changes the metadata knows nothing of it.
+    # A Swift API client that changes the metadata is unaware of it.
     assert site.swift(MAIN, "POST", f"/{name}/o", x_object_meta_color="blue").status == 202
     assert site.s3(STRANGER, "GET", f"/{name}/o").status == 200
     assert site.s3(MAIN, "PUT", f"/{name}/o?acl", x_amz_acl="private").status == 200

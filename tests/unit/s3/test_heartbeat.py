@@ -15,7 +15,7 @@ COPIED = document("CopyObjectResult", [("ETag", "x")])
 
 
 class Work:
-    """Ends when it is let, as it is told."""
+    """Work that finishes when it is released, with a scripted result."""
 
     def __init__(self, outcome):
         self.outcome = outcome

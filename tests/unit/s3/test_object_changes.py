@@ -20,7 +20,7 @@ def change(s3, bucket, what):
 
 @pytest.fixture
 def other(s3, site, bucket):
-    """Somebody who changes the object right before others do, so many times."""
+    """Another client that changes the object just before a request does, a given number of times."""
     s3.request("PUT", f"/{bucket}/k", headers={"x-amz-meta-colour": "red"}, body=b"x")
     path = f"{ACCOUNT}/{bucket}/k"
 

@@ -108,7 +108,7 @@ def world(tmp_path):
 
 @pytest.fixture
 def failing_world(tmp_path):
-    """For tests in which servers do not answer: nobody waits long for them."""
+    """A cluster with short timeouts, for tests in which servers do not respond."""
     with StorageNodes(tmp_path) as nodes, contextlib.closing(World(nodes)) as world:
         yield world
 

@@ -121,7 +121,7 @@ def test_what_a_condition_demands(condition, facts, expected):
 
 
 def test_a_users_name_is_no_pattern():
-    """Or who is called `*` reads everybody's home."""
+    """Otherwise a user named `*` could read every user's home folder."""
     text = policy(statement(Resource="arn:aws:s3:::b/home/${aws:username}/*"))
     assert verdict(text, resource="b/home/bob/x", aws__username="bob") is True
     assert verdict(text, resource="b/home/bob/x", aws__username="*") is None

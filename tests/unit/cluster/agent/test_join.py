@@ -326,7 +326,7 @@ def test_every_node_hears_how_the_others_are(agents):
     assert "Connection refused" in facts.nodes[2].problem
 
 
-# Another holder
+# Changing the ring coordinator
 
 
 def test_the_builders_are_handed_over_and_the_old_holder_refuses_changes(agents):
@@ -357,7 +357,7 @@ def test_a_lost_holder_is_rebuilt_from_the_newest_rings_and_steps_down_when_it_i
     first, second = agents.first(), agents.join("z2")
     third = agents.join("z3")
     first.stop()
-    # n2 has not heard of n3 yet, whose rings are newer.
+    # n2 has not yet received the newer rings of n3.
     assert second.ring() != third.ring()
     agents.blocking(lambda: third.client().take_over(is_lost=True))
     assert read(third.etc).holding.name == "n3"
@@ -385,7 +385,7 @@ def test_a_second_holder_of_the_same_term_is_not_believed(agents):
     facts = agents.blocking(second.client().facts)
     assert "two nodes claim to be the ring coordinator in term 2" in facts.nodes[2].problem
     assert read(second.etc).holding.name == "n2" and read(third.etc).holding.name == "n3"
-    # Somebody decides for one of them.
+    # An operator chooses one of them.
     text = agents.blocking(lambda: second.client().take_over(is_lost=True))
     assert text == "this node is the ring coordinator, now in term 3; any other coordinator will step down"
     second.round()

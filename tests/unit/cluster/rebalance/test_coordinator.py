@@ -371,7 +371,7 @@ def test_a_missing_ring_is_written_from_its_builder(etc):
     assert (etc / "object.ring.gz").read_bytes() == before
 
 
-# A lost holder
+# A lost ring coordinator
 
 
 def test_builders_are_made_again_from_the_rings_and_nothing_moves_for_an_hour(etc):

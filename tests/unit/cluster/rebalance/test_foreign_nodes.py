@@ -73,7 +73,7 @@ def test_who_does_not_answer_says_nothing():
 
 
 class Asked:
-    """n3 is nobody's member; said: address → what its server says."""
+    """Fake servers, of which n3 is not a member. said: The response of the server at each address."""
 
     def __init__(self, etc):
         self.etc = make_etc(etc)

@@ -36,7 +36,7 @@ def template(tmp_path_factory):
 
 
 def nobody_is_asked(asked, deadline_s):
-    """Other tests' servers may listen where nobody should."""
+    """Queries no server, because servers of other tests may listen at these addresses."""
     return {}
 
 

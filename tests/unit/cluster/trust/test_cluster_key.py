@@ -125,7 +125,7 @@ def test_a_disk_that_is_full_leaves_the_key_as_it_was(tmp_path):
     assert keys.current == FIRST == ClusterKeyStore(tmp_path, Fs()).current
 
 
-# Rotation, as the holder does it; heard: what the other nodes have
+# Rotation by the ring coordinator. `heard` is the state of the other nodes.
 
 
 def rotation(tmp_path, key=FIRST):

@@ -282,7 +282,7 @@ def test_a_peer_that_is_away_is_left_alone_after_a_few_rows(world):
 
 
 def test_one_primary_alone_brings_everything(world):
-    """The others are away for good: what was theirs to bring is brought after their turn has passed."""
+    """The other primaries are permanently down. Their share of the rows is sent once their turn has passed."""
     for number in range(20):
         put(world, f"o{number:02}")
     alone = world.primaries()[1:2]

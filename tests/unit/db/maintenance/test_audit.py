@@ -27,7 +27,7 @@ def audited(broker, tmp_path, scope=EVERYTHING):
 
 
 def spoil(broker, name, change, **more):
-    """Damage the pages of a table or an index, and have nobody remember how they were."""
+    """Corrupts the pages of a table or an index, and discards cached copies of them."""
     path = broker.database.location.current()
     damage(path, name, change, **more)
     broker.database.shared.handles.forget(path)

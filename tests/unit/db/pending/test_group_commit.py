@@ -7,7 +7,7 @@ from objstore.runtime import green
 
 
 class Disk:
-    """Takes records when it is let go; fails as it is told."""
+    """A fake drive that accepts records when it is released, and fails on demand."""
 
     def __init__(self):
         self.written = []

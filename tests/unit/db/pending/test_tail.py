@@ -30,7 +30,7 @@ def test_append_syncs_once_for_many_records_and_the_directory_when_opened(tmp_pa
 
 
 def test_name_of_a_file_that_was_there_already_is_made_durable_too(tmp_path):
-    """Whoever made it may have been killed before the directory was synced."""
+    """The file's creator may have been killed before it synced the directory."""
     fs, location = RecordingFs(), location_of(tmp_path)
     open(location.pending_path, "wb").close()
     Tail.open(fs, location)

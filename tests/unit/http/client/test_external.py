@@ -107,7 +107,7 @@ def test_a_name_is_looked_up_and_verified(here, authority):
 
 
 def test_a_server_that_does_not_shake_hands_leaves_time_for_the_next(here, authority, monkeypatch):
-    """A frozen one: its kernel takes the connection, and nobody speaks."""
+    """The server is frozen: its kernel accepts the connection, but no process responds."""
     with (
         running_server(echo, tls=here) as server,
         socket.create_server(("127.0.0.1", 0)) as frozen,
@@ -189,7 +189,7 @@ def test_nobody_there_is_an_error_that_names_who_and_hides_the_query():
 
 @pytest.mark.parametrize("host", ["x" * 64, "a..b"])
 def test_a_name_that_cannot_be_is_an_error(host):
-    """These fail before anybody's DNS is asked."""
+    """These names fail before any DNS query is sent."""
     with client() as out, pytest.raises(ServiceUnreachable, match=host):
         out.request("GET", f"http://{host}/")
 
@@ -262,7 +262,7 @@ def test_an_answer_over_the_limit_is_refused():
 
 
 def test_an_unframed_body_cut_off_under_tls_is_no_whole_body(here, authority):
-    """Without close_notify anybody on the way may have cut it."""
+    """Without close_notify, any host on the path may have truncated the body."""
 
     def play(peer, index):
         secure = here.wrap_socket(peer.socket, server_side=True, do_handshake_on_connect=False)

@@ -106,6 +106,6 @@ def test_a_client_that_takes_no_answers_is_let_go():
 
 
 def test_who_sends_before_he_has_heard_is_not_understood():
-    """What follows the head may be the next request: nobody can say."""
+    """The bytes after the head are ambiguous, because they may be the next request."""
     with running_server(shouting) as running:
         assert running.exchange(ASKING + b"a\n").endswith(b"\r\n\r\n")

@@ -431,7 +431,7 @@ def test_an_unread_chunked_body_without_end_closes_the_connection():
 
 
 def test_response_and_request_body_may_flow_at_the_same_time():
-    """SSYNC answers while it is still being told."""
+    """SSYNC responds while it is still receiving the request body."""
 
     def app(environ, start_response):
         start_response("200 OK", [])

@@ -83,7 +83,7 @@ def test_a_quiet_client_may_spend_what_it_saved():
 
 def test_whoever_would_wait_too_long_is_refused_and_does_not_count():
     world = World(100, container_ratelimit_100="1", max_sleep_time_seconds="2")
-    world.app._sleep = world.slept.append  # Nobody's time passes: all come at once.
+    world.app._sleep = world.slept.append  # No time passes, so all requests arrive at once.
     statuses = [world.send().status for _ in range(6)]
     assert statuses == [200, 200, 200, 498, 498, 498] and world.slept == [1.0, 2.0]
 

@@ -27,7 +27,7 @@ def settings_of(server, **pairs):
 
 def proxy(server, app=None, **pairs):
     settings = settings_of(server, **pairs)
-    logger = logging.Logger("access", logging.CRITICAL)  # Nobody reads the log: metrics do not depend on it.
+    logger = logging.Logger("access", logging.CRITICAL)  # Logging is off, and metrics do not depend on it.
     return ProxyLogging(app or RecordingApp(), settings, logger=logger, statsd=sender_of(settings.statsd))
 
 

@@ -212,8 +212,7 @@ class TestWhatIsNotFound:
 
 
 class LostRemovals:
-    """As if the daemon ended before a row was removed. but_from: an account whose containers do hear of it, by way of
-    these rows."""
+    """Drops row removals, as if the daemon had died first. but_from: An account whose removals are still sent."""
 
     def __init__(self, but_from="", rows=None):
         self.but_from = but_from

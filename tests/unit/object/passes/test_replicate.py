@@ -292,7 +292,7 @@ def test_bodies_in_band_keep_to_the_bandwidth(nodes, copies):
 
 
 class CountingPush(RsyncPush):
-    """rsync that says that nobody serves a module, so that everything travels in-band after all."""
+    """An rsync that reports that no daemon serves the module, so that all transfers fall back to ssync."""
 
     asked: ClassVar[list[str]] = []
     answer: ClassVar[RsyncResult] = RsyncResult(failure="nobody there", has_no_daemon=True)

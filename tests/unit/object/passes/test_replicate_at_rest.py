@@ -77,7 +77,7 @@ def test_what_has_changed_on_all_copies_costs_one_question_to_each_node(monkeypa
         digest_exchange, "TIME_BUDGET_S", 60.0
     )  # On a busy machine the last partitions would be asked about alone.
     put_everywhere(copies)
-    for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing them has changed their stamps once more.
+    for expected in ((0, 3, 0), (0, 3, 0), (0, 0, 3)):  # Hashing has changed their change tokens again.
         nodes.seen.clear()
         counts = run_pass(replicators[0])
         assert questions(nodes) == expected

@@ -127,8 +127,10 @@ def test_a_node_that_is_away_costs_nobody_a_copy(nodes, copies, mode):
 
 
 def test_a_copy_never_confirms_itself(nodes, copies):
-    """A node that does not know its own address takes its primary copy for a handoff. It asks itself, and must not hear
-    that the object is there: with one replica that would be the end of it."""
+    """A node that does not know its own address mistakes its primary replica for a handoff and queries itself.
+
+    That query must not confirm the object, or the only replica would be removed.
+    """
     here, *others = copies.primaries(NAME)
     copies.put(here, NAME)
     stranger = make_replicator(nodes, here, port=nodes.port(copies.handoff(NAME), "object"))

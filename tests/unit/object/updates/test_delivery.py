@@ -25,7 +25,7 @@ def row(number, op="PUT"):
 
 
 class ScriptedPeer:
-    """A container server that answers when told. calls: (method, path, body) in the order they came."""
+    """A container server that responds on demand. calls: The (method, path, body) of each request, in order."""
 
     def __init__(self, *statuses):
         self.calls = []

@@ -123,7 +123,7 @@ def test_of_many_who_create_a_name_one_does(proxy, nodes, container, how, name):
 
 
 def test_a_counter_misses_no_step(proxy, nodes, container):
-    """Each client reads the number and writes the next one, as long as nobody else did."""
+    """Each client reads the number and writes the next one, on condition that no other client has changed it."""
     proxies = [proxy, nodes.proxy()]
     proxy.put(f"{container}/n", body=b"0")
 
@@ -143,7 +143,7 @@ def test_a_counter_misses_no_step(proxy, nodes, container):
 
 @pytest.mark.parametrize("name", "abcdefgh")
 def test_a_plain_write_is_never_lost_to_one_with_a_condition(proxy, nodes, container, name):
-    """Whoever was told that the object was still the old one came before the plain write."""
+    """A conditional write that found the old object must be ordered before the plain write."""
     path = f"{container}/{name}"
     proxy.put(path, body=OLD)
     requests = [(nodes.proxy(), {"If-Match": ETAG}, b"compared"), (proxy, {}, b"plain")]
@@ -164,7 +164,7 @@ def test_it_goes_on_without_one_node_and_stops_without_a_majority(tmp_path):
 
 
 def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, container, monkeypatch):
-    """Its promises are still there, and nobody takes them back."""
+    """The dead writer's promises remain, and no proxy releases them."""
     monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.5)
     with monkeypatch.context() as patch:
         patch.setattr(

@@ -52,7 +52,7 @@ def away(nodes, *numbers):
 
 
 def bodies(nodes):
-    """What readers find, whichever two nodes they hear."""
+    """Returns the bodies that reads find, for every pair of responding nodes."""
     found = set()
     for number in range(3):
         away(nodes, number)

@@ -22,7 +22,7 @@ def test_every_object_has_an_entry_that_the_expirer_understands(nodes):
     rows = []
 
     def are_all_listed():
-        # Kept: the next answer may be of a replica that has not heard of all of them yet.
+        # Keep the result, because the next response may come from a replica that lacks some rows.
         rows[:] = entries(proxy)
         return len(rows) >= len(names)
 

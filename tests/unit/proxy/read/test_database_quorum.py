@@ -56,7 +56,7 @@ def test_what_one_machine_changes_counts_at_once_on_the_other(machines, method):
 def test_what_was_told_by_a_server_that_is_gone_counts_no_longer_than_what_others_told(
     strong_nodes, machines, primaries
 ):
-    """Whichever of them has told it."""
+    """The result is the same whichever replica reported it."""
     first, second = machines
     for number in primaries:
         second.app.infos.container({}, "AUTH_a", "c", fresh=True)

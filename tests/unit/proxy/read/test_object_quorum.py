@@ -39,7 +39,7 @@ def ask_in_ring_order(proxy, monkeypatch):
 
 
 def several(proxy, method="GET", times=12):
-    """Whoever is asked first."""
+    """Repeats a read, so that the result does not depend on which replica is queried first."""
     return {(answer.status, answer.body) for answer in (proxy.request(method, PATH) for _ in range(times))}
 
 
@@ -119,7 +119,7 @@ def test_a_write_without_an_answer_never_shows_after_the_next_one(nodes, unanswe
 def test_what_was_replaced_before_it_was_brought_is_not_answered(nodes, unanswered, primaries, monkeypatch):
     stop(nodes, primaries[1])
     proxy, written = nodes.proxy(), []
-    # Who has it is asked first: its body is then at hand when the copies are level.
+    # The replica that has the object is queried first, so its body is available after the read repair.
     ask_in_ring_order(proxy, monkeypatch)
 
     def writes(kind, node, environ):

@@ -85,7 +85,7 @@ def test_a_frozen_node_does_not_hold_up_a_write_that_has_its_quorum(peers, error
 
 
 def test_a_handoff_takes_what_a_frozen_node_did_not_though_the_quorum_is_there(peers, errors):
-    """Its slot names update targets: those of a node that is not there are told by nobody else."""
+    """The frozen node's slot has update targets, which no other server would notify."""
     peers.otherwise(Says(201)).on(PRIMARIES[2], SILENT)
     write = written(peers, errors)
     assert write.quorum.success_count == 3

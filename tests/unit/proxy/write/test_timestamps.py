@@ -254,7 +254,7 @@ def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come
     asked = method, PATH, {"X-Object-Meta-Colour": "blue"}, b"new" * (method == "PUT")
     writing = green.spawn(strong.proxy.request, *asked)
     eventually(lambda: len(late) == 2, "two requests are late")
-    # A refusal makes all copies level first.
+    # A refusal first repairs all replicas.
     expected = {"PUT": (b"new", "blue"), "POST": (b"old", "blue"), "DELETE": False}[method]
     eventually(lambda: strong.proxy.put(PATH, {"If-Match": "0"}) and strong.found() == expected, "it is read")
     assert strong.proxy.put(PATH, body=b"newer").status == 201
@@ -343,7 +343,7 @@ def test_a_write_that_is_withdrawn_is_not_taken_from_who_has_not_heard_of_that(s
 
 
 def test_a_post_that_was_read_is_not_answered_with_404(strong):
-    """Two copies lacked the object when the POST came; a read has brought both, and then it was deleted."""
+    """Two replicas lacked the object when the POST arrived. A read repaired both, and then the object was deleted."""
     _, second, third = strong.primaries
     with Away(strong.nodes, second), Away(strong.nodes, third):
         strong.proxy.put(PATH, body=b"old")

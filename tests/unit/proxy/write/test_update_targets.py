@@ -22,13 +22,14 @@ def test_more_servers_than_targets_repeat_them_so_that_a_quorum_of_requests_reac
 
 
 def test_a_target_is_told_by_the_server_beside_it():
-    """One machine that dies then takes its own target with it, and nobody else's."""
+    """A node that dies then affects only its own update target."""
     first, second, third = NODES
     assert assign_targets(NODES, [third, ELSEWHERE[0], first]) == [[third], [second], [first]]
 
 
 def test_targets_are_dealt_over_the_slots_that_somebody_serves_and_one_more_to_each_other():
-    """Who serves those in the end may be the only one to store the object: its row must be known to somebody."""
+    """The server that finally takes such a slot may be the only one with the object, so it must send a row
+    somewhere."""
     first, second, third = NODES
     assert assign_targets(NODES, [None, ELSEWHERE[0], ELSEWHERE[1]]) == [[first], [first, third], [second]]
     assert assign_targets(NODES, [None, None, ELSEWHERE[0]]) == [[first], [second], [first, second, third]]

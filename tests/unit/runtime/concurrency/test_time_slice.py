@@ -10,7 +10,7 @@ from objstore.runtime.concurrency.time_slice import ROWS_PER_SLICE, yielding_jso
 
 @pytest.fixture
 def turns():
-    """One item for each turn that somebody else has had."""
+    """Records one item each time another green thread runs."""
     taken = []
 
     def take():

@@ -71,7 +71,7 @@ class Supervised:
         return [row["pid"] for row in self.status()]
 
     def talk(self, port):
-        """role, node, index, pid, setting of whoever answers; None when nobody does."""
+        """Returns the role, node, index, pid and setting of the responding worker, or None if none responds."""
         try:
             with socket.create_connection(("127.0.0.1", port), timeout=5) as sock:
                 return sock.recv(1000).decode().split() or None

@@ -57,7 +57,7 @@ def test_where_nobody_listens_any_more_nothing_happens(server):
 
 def test_a_name_without_an_address_is_said():
     with pytest.raises(CannotResolve, match="log_statsd_host = 'xxx"):
-        Statsd("x" * 64, 8125)  # No label of a name is that long: nobody has to be asked.
+        Statsd("x" * 64, 8125)  # No DNS label is that long, so no query is sent.
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ def test_no_page_of_another_kind_is_said_again():
     assert reply.status == 400 and b"html" not in reply.body
 
 
-# Somebody else writes the same name at the same time, and is a little later.
+# Another client writes the same name concurrently, slightly later.
 
 BODIES = pytest.mark.parametrize("body", [b"mine", b"mine" * 50_000], ids=["short", "long"])
 

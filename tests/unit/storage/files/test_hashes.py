@@ -51,7 +51,7 @@ def test_golden_vector_v4():
     ids=["beside a tombstone", "alone", "with a content type"],
 )
 def test_a_post_whose_data_is_gone_makes_no_difference(names, parts):
-    """A copy that took the POST before it heard of the older DELETE would differ from the others for a week."""
+    """A replica that received the POST before the older DELETE would otherwise differ from the others for a week."""
     assert hash_parts(resolve(names)) == parts
 
 

@@ -112,7 +112,7 @@ def test_a_crash_between_two_steps_leaves_an_object_whole_or_gone(tmp_path):
 
 
 def test_who_waits_for_the_lock_of_a_removed_partition_locks_the_new_one(tmp_path, engine):
-    """Otherwise a change would be listed under a lock that nobody else holds, and lost by a hasher."""
+    """Otherwise a change would be recorded under an obsolete lock, and a concurrent hasher would lose it."""
     put(engine, ADDRESS, at=NOW)
     remove(tmp_path, inventory(place(tmp_path), ADDRESS.suffix))
     waits = threading.Event()

@@ -83,7 +83,7 @@ class World:
         return send(worker or self.filter, headers=headers, **extra)
 
     def whose(self, *arguments, **options):
-        """The Identity with which a request goes on; None for nobody's."""
+        """Returns the Identity with which a request is passed on, or None for an anonymous request."""
         assert self.ask(*arguments, **options).status == 200
         return self.inner.last.get(IDENTITY)
 

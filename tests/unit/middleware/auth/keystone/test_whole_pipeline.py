@@ -28,7 +28,7 @@ class Site(ProxyClient):
         super().__init__(proxy.app.at_the_edge(app))
 
     def ask(self, method, path, *, headers=(), body=b"", **who):
-        """As a user for whom Keystone issues a token; as nobody when none is named."""
+        """Sends a request with a Keystone token for the named user, or anonymously if none is named."""
         headers = dict(headers)
         if who:
             headers["X-Auth-Token"] = self.keystone.issue(**who)

@@ -200,7 +200,7 @@ def test_who_gets_no_token(user, password):
 
 
 def test_an_empty_password_is_never_sent_to_the_directory():
-    """It would say yes to it, as to nobody's."""
+    """The directory would accept it as an anonymous bind."""
     with world() as w:
         assert w.login("test:ann", "").status == 401
         assert person("ann") not in w.directory.questions("bind")
@@ -262,7 +262,7 @@ def test_a_locked_user_gets_no_token_even_where_the_directory_takes_the_password
 
 
 def test_a_lock_that_is_over_ends_with_the_next_login():
-    """ppolicy removes the time of the lock when somebody logs in after it, and not before."""
+    """ppolicy removes the lock's timestamp only at the first login after the lock has expired."""
     with world() as w:
         change(w, person("ann"), pwdAccountLockedTime=["20270115081640Z"])
         w.directory.on_login = lambda dn: w.directory.entries[dn].pop("pwdAccountLockedTime", None)
@@ -309,7 +309,7 @@ def test_connections_are_used_again_and_replaced_when_they_die():
 
 
 def test_a_connection_that_was_idle_for_long_is_not_trusted():
-    """A firewall may have forgotten it, and then nobody answers."""
+    """A firewall may have dropped the connection's state, and then no response arrives."""
     with world() as w:
         assert w.people.find("test:ann")
         w.clock.advance(121)
