@@ -1,6 +1,6 @@
-"""A cluster whose account and container databases heal: nodes away, files damaged or gone, handoffs, deleted accounts.
+"""Repair of account and container databases after node outages, damaged or lost files, handoffs and deleted accounts.
 
-What counts is what each replica says when it is asked directly, and what lies on the disks at the end.
+The tests check the direct response of each replica, and the final contents of the drives.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Replicas:
         return self.node_of[self.primaries[position].address[1]]
 
     def ask(self, node, method="GET", headers=(), query="?format=json"):
-        """(status, headers, body) of one replica; None where nobody answers."""
+        """Returns the (status, headers, body) of one replica, or None if it does not respond."""
         connection = HTTPConnection(*node.address, timeout=10)
         path = f"/{node.name}/{self.partition}/{quote('/'.join(self.names))}{query}"
         try:

@@ -1,7 +1,7 @@
-"""A whole cluster while storage nodes die, freeze and come back, and while bytes rot: what a client sees.
+"""The client's view of a cluster while storage nodes die, freeze and return, and while data is corrupted.
 
-Reads and writes go on with one node of three gone, nothing
-acknowledged is lost, a broken copy is never handed out as a whole one.
+Reads and writes continue with one of three nodes down. No acknowledged write is lost, and a corrupt replica is never
+served as intact.
 """
 
 from __future__ import annotations
@@ -66,8 +66,10 @@ class Site:
             assert self.must(200, "GET", f"/{container}/{name}").body == body, name
 
     def settle(self, container, names, away=()):
-        """Wait until the listing of every replica is right, but for those of nodes that are away: a row that a replica
-        missed is brought by the updater or by replication."""
+        """Waits until the listing of every replica is correct, except on the nodes in `away`.
+
+        The updater or the replicator delivers the rows that a replica has missed.
+        """
         until(
             lambda: all(found == set(names) for found in self.listings(container, away).values()), f"{names} are listed"
         )
@@ -280,7 +282,7 @@ def test_a_container_made_through_one_worker_is_seen_by_all(four_workers):
     site = four_workers
     assert statuses(site, "PUT", "/made/o", b"x") == {404}
     site.must(201, "PUT", "/made")
-    # Uploads of one name at the same moment: the older ones are told 202.
+    # Of concurrent uploads to one name, the older ones get 202.
     assert statuses(site, "PUT", "/made/o", b"x") <= {201, 202}
     site.must(204, "DELETE", "/made/o")
     site.must(204, "DELETE", "/made")

@@ -1,5 +1,5 @@
-"""Account and container databases that are missing, cut, garbage or somebody else's; containers deleted and made anew
-while nodes are away: rows, counts and totals are right again after rounds of passes."""
+"""Account and container databases that are missing, truncated, garbage or foreign, and containers that are deleted and
+recreated while nodes are down. Rows, counts and totals are correct again after rounds of passes."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ def test_the_database_of_another_container_lies_in_its_place(scene, cluster):
     shutil.copy(other, file)
     cluster.start_node(node)
     scene.round()
-    # What to do with it is for a human: it is set aside here, as somebody does who reads the log.
+    # This needs an operator's decision. The test moves the file away, as an operator would after reading the log.
     if "path does not match its name" in scene.site.logs():
         remove(file)
     scene.heal()

@@ -1,4 +1,4 @@
-"""Limits, minus and plus one: rows A3.3, A5.17. What they are is asked of the endpoint."""
+"""Values just below and just above each limit. The limits are read from the endpoint."""
 
 from urllib.parse import quote
 
@@ -15,7 +15,7 @@ def limits(swift):
 
 @pytest.fixture
 def place(request, swift, owner, shelf):
-    """Posts metadata to an account that nobody else uses, to an object, or to a container of this test alone."""
+    """Posts metadata to an otherwise unused account, to an object, or to a container of this test."""
     owner.upload(shelf, "o", b"x", {"X-Object-Meta-Before": "x"})
     stranger = swift.stranger
 

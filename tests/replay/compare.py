@@ -1,7 +1,8 @@
-"""What differs between a recorded answer and the one that came, as sentences.
+"""Describes the differences between a recorded and an actual response.
 
-Header names are compared without case or order; values literally but for `<volatile>` ones. Bodies of JSON and XML are
-compared parsed, so that their spacing (and then their Content-Length) may differ; everything else byte by byte.
+Header names are compared regardless of case and order. Values are compared literally, except for `<volatile>` ones.
+JSON and XML bodies are compared after parsing, so their spacing and Content-Length may differ. Other bodies are
+compared byte by byte.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ def _is_parsed(expected: Expected, answer: Answer) -> bool:
 
 
 def _hides_length(expected: Expected, is_head: bool) -> bool:
-    """The length of a document whose text we may space differently, told without the document."""
+    """Returns whether a response gives only the length of a document that we may space differently."""
     return is_head and _media_type(expected.headers or {}) in _PARSERS
 
 
@@ -116,7 +117,7 @@ def _headers(expected: Expected, answer: Answer, values: Values, *, length_may_d
         if name == "content-length" and length_may_differ and ours and theirs:
             continue
         if name == "connection" and not theirs and answer.status and answer.status >= 400:
-            # A refusal may end the connection: its body was not read, and what follows cannot be told from it.
+            # A refusal may close the connection, because its unread body cannot be distinguished from the next request.
             continue
         if not ours:
             yield f"header {name}: expected {theirs}, got none"
@@ -176,7 +177,7 @@ def body_bytes(body: Any, values: Values) -> bytes:
 
 def _parsed_differences(expected: str, got: bytes) -> list[str]:
     try:
-        # Told apart by the first character: an answer of the wrong kind is a difference, not a crash.
+        # The first character selects the parser. A response of the wrong kind is a difference, not a crash.
         parse = _xml_tree if expected.lstrip().startswith("<") else json.loads
         wanted = parse(_shielded(expected)) if parse is _xml_tree else parse(expected)
         found = parse(to_text(got))

@@ -1,4 +1,4 @@
-"""Many clients do the same to one key at the same time: each hears of his own success, and one of them is the last."""
+"""Many clients perform the same operation on one key concurrently. Each succeeds, and one of them wins."""
 
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import md5
@@ -131,7 +131,7 @@ def _keep_versions(client, key):
 
 
 def _sure(ask):
-    """The answer of one who asks again when told to."""
+    """Returns the response of a client that retries when the server asks it to."""
     for _ in range(20):
         answer = ask()
         if answer.status not in (409, 503):

@@ -1,7 +1,7 @@
-"""What recorded operations stand on and the recordings do not show: objects that were uploaded without a tap.
+"""Recreates objects that recorded operations depend on, but whose uploads were not recorded.
 
-Everything that a server needs to have such an object is in its recorded answer to a GET. A name counts as missing when
-it was read with its body and no PUT of it was recorded.
+The recorded response to a GET has everything that a server needs for such an object. An object counts as missing if its
+body was read and no PUT of it was recorded.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Earlier:
     places: tuple[str, ...]
 
     def put_to_server(self, address: tuple[str, int]) -> int:
-        """To every place, as a proxy did; the worst status. No container hears of it."""
+        """Stores the object in every place, as a proxy did, without container updates. Returns the worst status."""
         own = {"X-Timestamp": self.timestamp, "X-Backend-Storage-Policy-Index": self.policy}
         return max(self._put(place + self.name, own, address) for place in self.places)
 

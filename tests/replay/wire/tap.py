@@ -1,4 +1,4 @@
-"""A byte relay in front of a server, and the requests that went through it."""
+"""A byte relay in front of a server, which records the requests that pass through it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ QUIET_S = 0.05
 
 
 class _Stream:
-    """What one connection brought and nobody has taken yet."""
+    """The bytes of one connection that have not been consumed yet."""
 
     def __init__(self) -> None:
         self.data = bytearray()

@@ -1,4 +1,4 @@
-"""peers/batch_client.py against peers on loopback that say, byte for byte, what a test tells them to."""
+"""peers/batch_client.py against loopback peers that send scripted raw bytes."""
 
 import re
 from contextlib import ExitStack
@@ -28,7 +28,7 @@ def three(first=200):
 
 @pytest.fixture
 def peers():
-    """Starts peers: peer(*pieces) -> (node, what it heard)."""
+    """Starts peers: peer(*pieces) -> (node, received bytes)."""
     with ExitStack() as stack:
         numbers = iter(range(1, 99))
         yield lambda *pieces: stack.enter_context(raw_peer(pieces, next(numbers)))

@@ -1,4 +1,4 @@
-"""Whose answers count; and a proxy that still goes by the rings before, over real storage servers."""
+"""Which replicas count towards a quorum, and a proxy with outdated rings, over real storage servers."""
 
 import shutil
 from array import array
@@ -62,7 +62,7 @@ def nodes(tmp_path):
 
 @pytest.fixture
 def late(nodes):
-    """A proxy that has not heard that D has taken the place of C; nor has C."""
+    """A proxy that does not know yet that D has replaced C. C does not know it either."""
     own = nodes.directory / "late"
     assign(nodes.directory, BEFORE)
     shutil.copytree(nodes.directory, own, ignore=shutil.ignore_patterns("node*"))

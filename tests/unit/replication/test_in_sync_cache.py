@@ -1,4 +1,4 @@
-"""replication/in_sync_cache.py without a network: both sides of the question, and answers that are none."""
+"""replication/in_sync_cache.py without a network: both sides of the query, and invalid responses."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def question(body):
 
 
 class Servers:
-    """Of each node, the stamps of its partitions. asked: nodes, in order."""
+    """The change tokens of each node's partitions. asked: The nodes that were queried, in order."""
 
     def __init__(self, stamps):
         self.stamps = stamps

@@ -1,4 +1,4 @@
-"""What tests of S3's operations share."""
+"""Fixtures shared by the tests of S3 operations."""
 
 import pytest
 
@@ -12,7 +12,7 @@ def s3(nodes):
 
 @pytest.fixture
 def site(s3):
-    """The same by the Storage API."""
+    """A Swift API client of the same site."""
     return s3.swift
 
 

@@ -1,4 +1,4 @@
-"""s3/heartbeat.py: an answer that begins before the work is done, and says at its end what came of it."""
+"""s3/heartbeat.py: a response that starts before the work is done and reports the result at its end."""
 
 from xml.etree.ElementTree import fromstring
 
@@ -15,7 +15,7 @@ COPIED = document("CopyObjectResult", [("ETag", "x")])
 
 
 class Work:
-    """Ends when it is let, as it is told."""
+    """Work that finishes when it is released, with a scripted result."""
 
     def __init__(self, outcome):
         self.outcome = outcome

@@ -1,4 +1,4 @@
-"""objstore/s3/object_changes.py: tags and ACLs of objects that others change at the same time."""
+"""s3/object_changes.py: changes of an object's tags and ACL during concurrent writes."""
 
 from base64 import b64encode
 from hashlib import md5
@@ -20,7 +20,7 @@ def change(s3, bucket, what):
 
 @pytest.fixture
 def other(s3, site, bucket):
-    """Somebody who changes the object right before others do, so many times."""
+    """Another client that changes the object just before a request does, a given number of times."""
     s3.request("PUT", f"/{bucket}/k", headers={"x-amz-meta-colour": "red"}, body=b"x")
     path = f"{ACCOUNT}/{bucket}/k"
 

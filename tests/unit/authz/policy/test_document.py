@@ -1,4 +1,4 @@
-"""authz/policy/document.py and authz/policy/conditions.py: what a policy says of a request, and which are refused."""
+"""authz/policy/document.py and authz/policy/conditions.py: policy evaluation, and invalid policies."""
 
 import json
 
@@ -121,7 +121,7 @@ def test_what_a_condition_demands(condition, facts, expected):
 
 
 def test_a_users_name_is_no_pattern():
-    """Or who is called `*` reads everybody's home."""
+    """Otherwise a user named `*` could read every user's home folder."""
     text = policy(statement(Resource="arn:aws:s3:::b/home/${aws:username}/*"))
     assert verdict(text, resource="b/home/bob/x", aws__username="bob") is True
     assert verdict(text, resource="b/home/bob/x", aws__username="*") is None

@@ -1,5 +1,4 @@
-"""cluster/rebalance/coordinator.py and ring_store.py: one change at a time, whole or not at all, and hand-made rings
-stay."""
+"""cluster/rebalance/coordinator.py and ring_store.py: changes are serialized and atomic, and manual rings are kept."""
 
 import errno
 import json
@@ -372,7 +371,7 @@ def test_a_missing_ring_is_written_from_its_builder(etc):
     assert (etc / "object.ring.gz").read_bytes() == before
 
 
-# A lost holder
+# A lost ring coordinator
 
 
 def test_builders_are_made_again_from_the_rings_and_nothing_moves_for_an_hour(etc):

@@ -1,4 +1,4 @@
-"""A conditional write that got no answer, and the next one that compares; over real object servers."""
+"""Resolution of an in-doubt conditional write by the next conditional write, over real object servers."""
 
 import hashlib
 
@@ -52,7 +52,7 @@ def away(nodes, *numbers):
 
 
 def bodies(nodes):
-    """What readers find, whichever two nodes they hear."""
+    """Returns the bodies that reads find, for every pair of responding nodes."""
     found = set()
     for number in range(3):
         away(nodes, number)
