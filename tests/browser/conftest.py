@@ -1,4 +1,4 @@
-"""One cluster with its console for all tests here, and one Chromium, in which each test begins as somebody new."""
+"""One cluster with its console and one Chromium for all tests here. Each test starts with a new session."""
 
 import sys
 from contextlib import contextmanager
@@ -54,7 +54,7 @@ def chromium(programs, tmp_path_factory):
 
 @pytest.fixture
 def stranger(programs, tmp_path):
-    """Somebody with a Chromium of their own, which knows nothing of the first."""
+    """A second user with a separate Chromium, which shares no state with the first."""
     from tests.browser.person import Person, started
 
     with started(*programs, tmp_path / "profile") as driver:

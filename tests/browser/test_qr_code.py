@@ -1,4 +1,4 @@
-"""QR codes of the console, read by another program."""
+"""The console's QR codes, decoded by an independent program."""
 
 import subprocess
 
@@ -11,7 +11,7 @@ BYTES_MAX = (
     17, 32, 53, 78, 106, 134, 154, 192, 230, 271, 321, 367, 425, 458, 520, 586, 644, 718, 792, 858, 929, 1003, 1091,
     1171, 1273, 1367, 1465, 1528, 1628, 1732, 1840, 1952, 2068, 2188, 2303, 2431, 2563, 2699, 2809, 2953,
 )  # fmt: skip
-"""That each version of a code has room for (ISO/IEC 18004, table 7, level L)."""
+"""The capacity of each QR code version (ISO/IEC 18004, table 7, level L)."""
 MODULES = """
 const [text, done] = arguments;
 const { src } = document.querySelector("script");
@@ -44,6 +44,7 @@ def picture(rows):
     return b"P5 %d %d 255\n" % (size, size) + empty + b"".join(line * SCALE for line in lines) + empty
 
 
+@pytest.mark.long
 def test_codes_of_every_size_are_read_as_they_were_written(person, cluster, read):
     person.opens(cluster.console_url)
     for version, most in enumerate(BYTES_MAX, 1):
@@ -55,6 +56,7 @@ def test_codes_of_every_size_are_read_as_they_were_written(person, cluster, read
     assert person.driver.execute_async_script(MODULES, "x" * 2954) is None
 
 
+@pytest.mark.long
 def test_a_shared_link_can_be_read_from_the_screen(owner, ask, read):
     ask("PUT", "/c")
     ask("PUT", "/c/größe.txt", b"shared")

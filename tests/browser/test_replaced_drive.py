@@ -1,4 +1,4 @@
-"""A drive in the console that another one takes over from, watched until that one has everything."""
+"""Replacing a drive in the console, with progress shown until the new drive has all the data."""
 
 import re
 
@@ -21,6 +21,7 @@ def partitions(page, drive):
     return found and int(found[1])
 
 
+@pytest.mark.long
 def test_a_drive_is_replaced_and_the_new_one_filled(operator, cluster):
     where = cluster.directory.root
     cluster.request("PUT", "/c")

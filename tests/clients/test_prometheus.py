@@ -1,4 +1,4 @@
-"""The alert rules of etc/prometheus by promtool, and a real Prometheus that scrapes a real cluster."""
+"""The alert rules in etc/prometheus, checked by promtool, and a real Prometheus that scrapes a real cluster."""
 
 import json
 import re
@@ -95,6 +95,7 @@ def fires(promtool, directory, series, minutes, expected):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.long_except("30")
 @pytest.mark.parametrize("minutes", [30, 6 * DAY])
 def test_no_alert_in_a_healthy_cluster(promtool, tmp_path, minutes):
     fires(promtool, tmp_path, HEALTHY, minutes, ())

@@ -1,4 +1,4 @@
-"""Objects that rot on their disks, in a cluster that runs as a newcomer's does: found, set aside, and made good."""
+"""Corrupt objects in a cluster with default settings are detected, quarantined and restored."""
 
 import os
 
@@ -71,6 +71,7 @@ def test_damaged_copies_are_set_aside_and_replaced_while_clients_read_on(cluster
     assert "quarantined to" in cluster.logs()
 
 
+@pytest.mark.long
 def test_an_auditor_whose_place_is_damaged_begins_anew(cluster):
     disks = Disks(cluster)
     assert cluster.request("PUT", "/c/o", BODY)[0] == 201

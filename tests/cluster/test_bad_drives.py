@@ -1,4 +1,4 @@
-"""One machine with four drives, of which one hangs, is slow or fails: everything goes on with the other three."""
+"""One of a machine's four drives hangs, is slow or fails, and service continues on the other three."""
 
 import json
 import os
@@ -151,6 +151,7 @@ def comes_back(machine, directory, missed):
     until(lambda: list(directory.glob(f"objects/*/*/{missed}/*.data")), "the drive has caught up", poll_s=0.5)
 
 
+@pytest.mark.long_except("everything hangs")
 @pytest.mark.parametrize(
     ("fault", "operations"),
     [

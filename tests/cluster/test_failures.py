@@ -1,7 +1,7 @@
-"""A whole cluster while storage nodes die, freeze and come back, and while bytes rot: what a client sees.
+"""The client's view of a cluster while storage nodes die, freeze and return, and while data is corrupted.
 
-Reads and writes go on with one node of three gone, nothing
-acknowledged is lost, a broken copy is never handed out as a whole one.
+Reads and writes continue with one of three nodes down. No acknowledged write is lost, and a corrupt replica is never
+served as intact.
 """
 
 from __future__ import annotations
@@ -66,8 +66,10 @@ class Site:
             assert self.must(200, "GET", f"/{container}/{name}").body == body, name
 
     def settle(self, container, names, away=()):
-        """Wait until the listing of every replica is right, but for those of nodes that are away: a row that a replica
-        missed is brought by the updater or by replication."""
+        """Waits until the listing of every replica is correct, except on the nodes in `away`.
+
+        The updater or the replicator delivers the rows that a replica has missed.
+        """
         until(
             lambda: all(found == set(names) for found in self.listings(container, away).values()), f"{names} are listed"
         )
@@ -179,6 +181,7 @@ def test_reads_and_writes_go_on_with_one_node_of_three_frozen(whole):
     site.settle("frozen", (before | during).keys())
 
 
+@pytest.mark.long_except("strong")
 @pytest.mark.parametrize("consistency", ["available", "strong"])
 def test_with_two_of_three_nodes_gone_writes_are_refused_and_nothing_acknowledged_is_lost(whole, consistency):
     site = whole(3, consistency=consistency)
@@ -205,6 +208,7 @@ def test_with_two_of_three_nodes_gone_writes_are_refused_and_nothing_acknowledge
     site.check("gone", written)
 
 
+@pytest.mark.long
 def test_with_two_of_four_nodes_gone_writes_succeed_on_handoffs(whole):
     site = whole(4, consistency="available")
     site.must((201, 202), "PUT", "/handoffs")
@@ -273,11 +277,12 @@ def statuses(site, *request, **rest):
     return {answer.status for answer in at_once(MANY, lambda: site.do(*request, **rest))}
 
 
+@pytest.mark.long
 def test_a_container_made_through_one_worker_is_seen_by_all(four_workers):
     site = four_workers
     assert statuses(site, "PUT", "/made/o", b"x") == {404}
     site.must(201, "PUT", "/made")
-    # Uploads of one name at the same moment: the older ones are told 202.
+    # Of concurrent uploads to one name, the older ones get 202.
     assert statuses(site, "PUT", "/made/o", b"x") <= {201, 202}
     site.must(204, "DELETE", "/made/o")
     site.must(204, "DELETE", "/made")
@@ -335,6 +340,7 @@ def test_a_small_object_that_rotted_is_quarantined_and_read_from_another_replica
     assert len(site.quarantined()) == before + 1
 
 
+@pytest.mark.long_except("middle")
 @pytest.mark.parametrize("position", [0, 3 << 20, (6 << 20) - 1], ids=["first byte", "middle", "last byte"])
 def test_a_large_object_that_rotted_is_cut_or_right_and_never_wrong(whole, position):
     site = whole(3)

@@ -1,4 +1,5 @@
-"""Objects as locks: clients take turns by creating and deleting one, while nodes die. Never do two hold it."""
+"""Objects as locks: clients acquire and release a lock by creating and deleting it while nodes die. Two never hold
+it."""
 
 from __future__ import annotations
 
@@ -46,7 +47,7 @@ class Client:
         body = next(self._bodies).encode()
         if self.ask("PUT", name, {"If-None-Match": "*"}, body)[0] == 201:
             return body
-        # An answer that did not come, or said that nobody knows, may have been a success.
+        # A request with a missing or indeterminate response may still have succeeded.
         status, _, found = self.ask("GET", name)
         return found if status == 200 and found.startswith(f"{self.number}.".encode()) else None
 
@@ -58,7 +59,7 @@ class Client:
 
 
 class Turns:
-    """What whoever holds the lock changes: it is right only if nobody else does so at the same time."""
+    """State that the lock's owner changes. It stays correct only under mutual exclusion."""
 
     def __init__(self):
         self.taken = self.total = 0
@@ -75,9 +76,8 @@ class Turns:
         self._holders.remove(client.number)
 
 
-@pytest.mark.parametrize(
-    ("clients", "seconds"), [(5, 8), pytest.param(100, 600, marks=pytest.mark.long)], ids=["few", "many"]
-)
+@pytest.mark.long
+@pytest.mark.parametrize(("clients", "seconds"), [(5, 8), (100, 600)], ids=["few", "many"])
 def test_clients_take_turns_while_nodes_die(cluster, clients, seconds):
     turns, is_over = Turns(), threading.Event()
 

@@ -1,4 +1,4 @@
-"""Daemons and rsync that die by SIGKILL in the middle of their work: nothing is lost, and the next pass ends it."""
+"""Daemons and rsync are killed with SIGKILL in mid-work. Nothing is lost, and the next pass completes the work."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_every_daemon_is_killed_in_the_middle_of_its_pass(scene):
 def test_rsync_is_killed_in_mid_transfer(scene, rsync_program):
     cluster = scene.site.cluster
     scene.ledger.container("c")
-    body = os.urandom(SMALL_BYTES + 1)  # Less would go in-band.
+    body = os.urandom(SMALL_BYTES + 1)  # A smaller body would use ssync.
     scene.ledger.put("c", "large", b"small as yet")
     scene.heal()
     away = scene.homes("c", "large")[0]

@@ -1,8 +1,8 @@
 """The systemd units in etc/systemd: their commands start, work and stop under the units' own restrictions.
 
-A whole node lives once, every command run as its unit says but for paths and ports; then each unit has a test that says
-how it went. The servers listen on all addresses, as by default, in a network without other machines; where that cannot
-be made (only root can), on loopback.
+A whole node runs once, with every command started as its unit specifies except for paths and ports. One test per unit
+then reports the result. The servers listen on all addresses, as by default, in an isolated network. Without root, that
+network cannot be created and they listen on loopback.
 """
 
 from __future__ import annotations
@@ -165,7 +165,7 @@ class Node:
         self._wait(started, lambda name: started[name].is_ready(), "ready")
 
     def use(self) -> None:
-        """Everybody who answers requests gets one."""
+        """Sends one request to every server."""
         self._try([AGENT], self._machine.join_token)
         self._try(SERVERS, self._write_and_read)
         self._try([CONSOLE], self._open_page)
@@ -252,6 +252,7 @@ def test_every_unit_is_a_server_or_a_daemon():
     assert FILES.keys() == {AGENT, CONSOLE, *SERVERS, *DAEMONS}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", FILES)
 def test_a_unit_lets_its_command_start_work_and_stop(units, name):
     assert not units[name].problem, units[name].problem

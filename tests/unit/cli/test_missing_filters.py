@@ -1,4 +1,5 @@
-"""The pipeline of a new cluster, with one filter taken out: what it understood is refused, never taken for plain."""
+"""With one filter removed from the default pipeline, its requests are refused instead of being treated as plain
+ones."""
 
 import dataclasses
 
@@ -25,7 +26,7 @@ OPTIONAL = {
     "etag_quoter": [("POST", "/c", "", {"X-Container-Rfc-Compliant-Etags": "true"})],
 }
 NO_MEANING = frozenset({"healthcheck", "proxy_logging", "memcache", "ratelimit", "tempauth"})
-"""Filters of the default pipeline that ask nothing of a client's request but what everybody has to say."""
+"""Filters of the default pipeline that interpret only what every request contains."""
 
 
 @pytest.fixture(scope="module")

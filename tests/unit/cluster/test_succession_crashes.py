@@ -1,4 +1,4 @@
-"""A holder that follows another, broken off at every one of its effects on disk: asked again, it is the holder."""
+"""A takeover of the coordinator role is interrupted at each of its disk effects, and succeeds when repeated."""
 
 import json
 
@@ -41,7 +41,7 @@ def is_cut(agents, node, after, *, is_lost):
 
 
 def check(agents, holder, follower):
-    """One holder, whom both know, whose rings belong to builders, and are at the other, too."""
+    """Checks that both nodes agree on one coordinator, whose rings match its builders and are on the other node too."""
     holder.round()
     assert read(holder.etc).holder == read(follower.etc).holder == holder.id
     assert RingCoordinator(holder.etc).foreign() == []

@@ -1,5 +1,4 @@
-"""cluster/rebalance/local_steps.py: further steps in a directory with all nodes, on what each node's replicators have
-written."""
+"""cluster/rebalance/local_steps.py: further steps in a single-directory cluster, based on the replicators' reports."""
 
 import json
 import os
@@ -37,7 +36,7 @@ def template(tmp_path_factory):
 
 
 def nobody_is_asked(asked, deadline_s):
-    """Other tests' servers may listen where nobody should."""
+    """Queries no server, because servers of other tests may listen at these addresses."""
     return {}
 
 

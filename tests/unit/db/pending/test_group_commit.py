@@ -1,4 +1,4 @@
-"""Groups of rows: who writes for whom, and what becomes of a group whose writer ends early."""
+"""Group commit of rows: which writer commits a group, and what happens if that writer ends early."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from objstore.runtime import green
 
 
 class Disk:
-    """Takes records when it is let go; fails as it is told."""
+    """A fake drive that accepts records when it is released, and fails on demand."""
 
     def __init__(self):
         self.written = []

@@ -1,4 +1,4 @@
-"""What StatsD is told of requests: access_metrics.py (clients), request_metrics.py (storage servers)."""
+"""The StatsD metrics of requests: access_metrics.py for clients and request_metrics.py for storage servers."""
 
 import logging
 
@@ -27,7 +27,7 @@ def settings_of(server, **pairs):
 
 def proxy(server, app=None, **pairs):
     settings = settings_of(server, **pairs)
-    logger = logging.Logger("access", logging.CRITICAL)  # Nobody reads the log: metrics do not depend on it.
+    logger = logging.Logger("access", logging.CRITICAL)  # Logging is off, and metrics do not depend on it.
     return ProxyLogging(app or RecordingApp(), settings, logger=logger, statsd=sender_of(settings.statsd))
 
 

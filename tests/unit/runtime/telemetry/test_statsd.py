@@ -1,4 +1,4 @@
-"""runtime/telemetry/statsd.py: what a StatsD server hears, and that nobody waits for it."""
+"""runtime/telemetry/statsd.py: the datagrams that a StatsD server receives, and that sending never blocks."""
 
 import itertools
 
@@ -57,7 +57,7 @@ def test_where_nobody_listens_any_more_nothing_happens(server):
 
 def test_a_name_without_an_address_is_said():
     with pytest.raises(CannotResolve, match="log_statsd_host = 'xxx"):
-        Statsd("x" * 64, 8125)  # No label of a name is that long: nobody has to be asked.
+        Statsd("x" * 64, 8125)  # No DNS label is that long, so no query is sent.
 
 
 @pytest.mark.parametrize(
