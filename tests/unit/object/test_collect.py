@@ -153,5 +153,6 @@ def test_an_unknown_policy_is_said(node):
 
 def test_the_servers_own_checksum_is_no_meaning(node):
     node.put("/sdb1/5/AUTH_a/c/o", b"one")
-    with node.app._handlers["COLLECT"]._context.engine.open(node.address("/sdb1/5/AUTH_a/c/o")) as stored:
+    address = node.address("/sdb1/5/AUTH_a/c/o")
+    with node.app._handlers["COLLECT"]._context.engine(address).open(address) as stored:
         assert CRC_HEADER in stored.headers
