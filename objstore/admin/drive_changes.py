@@ -192,7 +192,7 @@ def apply(rings: RingAdmin, wanted: ResolvedChange, version: int, author: str) -
     The caller must have called prepare(). Raises VersionConflict or ChangeRefused. After any other error the change may
     have been applied, so the caller must check the rings.
     """
-    with node_removal.following(rings.directory, wanted.change):
+    with node_removal.updating_node_processes(rings.directory, wanted.change):
         installed = rings.planner().apply(wanted.change, version, wanted.usage)
         journal.note(rings.directory, author, *command_words(wanted.change))
     return installed.version

@@ -23,7 +23,7 @@ class NotReloaded(DomainError):
 
 
 @contextmanager
-def following(directory: ClusterDirectory, change: Change) -> Iterator[None]:
+def updating_node_processes(directory: ClusterDirectory, change: Change) -> Iterator[None]:
     """Stops or starts the affected node after the block has changed the rings. Raises NotReloaded or OSError."""
     if is_multi_node(directory) or not isinstance(change, RemoveNode | AddDrives):
         yield

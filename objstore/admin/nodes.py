@@ -7,7 +7,7 @@ from typing import Protocol
 
 from objstore.admin import journal
 from objstore.admin.rings import RingAdmin
-from objstore.admin.supervisor import ask_supervisor
+from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import CoordinatorClient, connect, is_multi_node
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
 from objstore.cluster.local.servers import current_nodes
@@ -66,7 +66,7 @@ class LocalNodes:
     author: str
 
     def stop(self, node: str, *, is_killed: bool) -> None:
-        ask_supervisor(self.directory, {"do": "stop-node", "node": node, "kill": is_killed})
+        request_supervisor(self.directory, {"do": "stop-node", "node": node, "kill": is_killed})
         self._note("node", "stop", node, *(["--kill"] if is_killed else []))
 
     def start(self, node: str) -> None:
@@ -75,7 +75,7 @@ class LocalNodes:
                 f"{self.directory.root}: node {node} was removed from the cluster; to bring it back, add a drive: "
                 f"objstore drive add {self.directory.root} {node} DRIVE --zone ZONE"
             )
-        ask_supervisor(self.directory, {"do": "start-node", "node": node})
+        request_supervisor(self.directory, {"do": "start-node", "node": node})
         self._note("node", "start", node)
 
     def new_token(self) -> JoinToken:

@@ -11,7 +11,7 @@ class SupervisorRequestFailed(DomainError):
     """The supervisor is not running, or it refused the request."""
 
 
-def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
+def request_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
     """Sends a message and returns the supervisor's response. Raises SupervisorRequestFailed."""
     try:
         reply = control.send_command(directory.run, message)

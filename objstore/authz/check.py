@@ -45,7 +45,7 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     if authorize is None:
         return None
     is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
-    if is_preauthorized and (SOURCE in environ or not bucket_rules.is_by_owners_key(environ)):
+    if is_preauthorized and (SOURCE in environ or not bucket_rules.is_signed_with_account_key(environ)):
         return None
     session: CredentialSession | None = environ.get(SESSION)
     if session is not None and session.policy is not None:

@@ -55,7 +55,7 @@ _BY_OWNERS_KEY = ".wsgi."
 _ANY_KEYSTONE_USER = "*:*"
 
 
-def is_by_owners_key(environ: Environ) -> bool:
+def is_signed_with_account_key(environ: Environ) -> bool:
     """Returns whether the request uses a temporary URL or a form that was signed with a key of the account."""
     return (environ.get(REMOTE_USER) or "").startswith(_BY_OWNERS_KEY)
 
@@ -66,7 +66,7 @@ def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
     An anonymous client has no names.
     owner: The account that owns the container.
     """
-    if is_by_owners_key(environ):
+    if is_signed_with_account_key(environ):
         return (owner,)
     identity: Identity | None = environ.get(IDENTITY)
     if identity is not None:

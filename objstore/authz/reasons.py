@@ -40,7 +40,7 @@ _TEXTS = {
 }
 
 
-def explained(ground: AccessReason) -> str:
+def describe_reason(ground: AccessReason) -> str:
     """Returns a description of the reason for people."""
     kind, names = ground
     return _TEXTS[kind].format(", ".join(sorted(names)))

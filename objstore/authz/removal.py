@@ -27,7 +27,7 @@ from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, client_path_of
-from objstore.http.wsgi.response import Response, explained, page
+from objstore.http.wsgi.response import Response, page, response_for_error
 
 REMOVAL_HEADER = "x-objstore-removal"
 """The response header that distinguishes a refused removal from a lack of permission. Its value is `refused`."""
@@ -96,7 +96,7 @@ def removal_refusal(removal: ObjectRemoval) -> Response | None:
     error = check_removal(removal)
     if error is None:
         return None
-    response = explained(HTTPStatus.FORBIDDEN, error)
+    response = response_for_error(HTTPStatus.FORBIDDEN, error)
     response.headers[REMOVAL_HEADER] = "refused"
     return response
 

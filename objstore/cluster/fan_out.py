@@ -10,7 +10,7 @@ AT_ONCE = 64
 T = TypeVar("T")
 
 
-class AtOnce(Protocol):
+class ParallelCaller(Protocol):
     """A function that runs calls in parallel and returns, by key, the results that arrived within the deadline."""
 
     def __call__(self, asked: Mapping[str, Callable[[], T]], deadline_s: float, /) -> dict[str, T]: ...

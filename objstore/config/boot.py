@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TypeVar
 
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import Settings
 
@@ -29,7 +29,7 @@ def settings_for(settings_class: type[S], global_conf: Mapping[str, str], local_
     settings, problems = settings_class.from_pairs(pairs, ignore=PASTE_KEYS)
     if problems:
         file = global_conf.get("__file__", "")
-        raise ConfigError(located(problems, file or "configuration", _section_of(file, local_conf)))
+        raise ConfigError(with_location(problems, file or "configuration", _section_of(file, local_conf)))
     return settings
 
 

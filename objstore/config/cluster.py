@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import Settings, boolean, choice, names, number, setting, text
 from objstore.core.hashing import HashSecrets
@@ -125,9 +125,9 @@ def load_cluster(swift_dir: Path) -> Cluster:
     secrets = _secrets(ini, problems)
     policies = _policies(ini, problems)
     limits, invalid = LimitSettings.from_pairs(_pairs(ini, LIMITS_SECTION))
-    problems += located(invalid, str(path), LIMITS_SECTION)
+    problems += with_location(invalid, str(path), LIMITS_SECTION)
     own, invalid = OwnSettings.from_pairs(_pairs(ini, OWN_SECTION))
-    problems += located(invalid, str(path), OWN_SECTION)
+    problems += with_location(invalid, str(path), OWN_SECTION)
     if problems or secrets is None or policies is None:
         raise ConfigError(problems)
     return Cluster(swift_dir, secrets, policies, limits.limits(), own.consistency == "strong")
@@ -139,7 +139,7 @@ def _pairs(ini: IniFile, section: str) -> dict[str, str]:
 
 def _secrets(ini: IniFile, problems: list[ConfigProblem]) -> HashSecrets | None:
     settings, invalid = HashSettings.from_pairs(_pairs(ini, HASH_SECTION))
-    problems += located(invalid, str(ini.path), HASH_SECTION)
+    problems += with_location(invalid, str(ini.path), HASH_SECTION)
     try:
         return HashSecrets(
             settings.swift_hash_path_prefix.encode("latin-1"), settings.swift_hash_path_suffix.encode("latin-1")
@@ -191,7 +191,7 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
         )  # fmt: skip
         return None
     settings, invalid = PolicySettings.from_pairs(pairs)
-    problems += located(invalid, str(ini.path), section)
+    problems += with_location(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
     engine = _ENGINES.get(settings.diskfile_module, FILE_ENGINE)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, SettingType, boolean, decimal, number, setting, text
 
@@ -51,5 +51,5 @@ def load_dispersion(path: Path) -> DispersionSettings:
         raise ConfigError([ConfigProblem(str(path), "", "", "", f"a section [{SECTION}]")])
     settings, wrong = DispersionSettings.from_pairs(ini.own_pairs(SECTION))
     if wrong:
-        raise ConfigError(located(wrong, str(path), SECTION))
+        raise ConfigError(with_location(wrong, str(path), SECTION))
     return settings

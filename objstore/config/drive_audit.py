@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, boolean, number, setting, text
 
@@ -54,7 +54,7 @@ def load_drive_audit(path: Path) -> tuple[DriveAuditSettings, tuple[re.Pattern[s
         raise ConfigError([ConfigProblem(str(path), "", "", "", f"a section [{SECTION}]")])
     pairs = ini.own_pairs(SECTION)
     settings, wrong = DriveAuditSettings.from_pairs(pairs)
-    problems = located(wrong, str(path), SECTION)
+    problems = with_location(wrong, str(path), SECTION)
     patterns, bad = _patterns(settings.extra)
     problems += [ConfigProblem(str(path), SECTION, key, settings.extra[key], expected) for key, expected in bad]
     if problems:

@@ -60,7 +60,7 @@ def holds_secrets(section: str) -> bool:
     return "auth" in section or "keymaster" in section
 
 
-def located(problems: Iterable[SettingProblem], file: str, section: str) -> list[ConfigProblem]:
+def with_location(problems: Iterable[SettingProblem], file: str, section: str) -> list[ConfigProblem]:
     """Adds the file and the section to the problems of one section."""
     return [
         ConfigProblem(file, section, problem.key, problem.value, problem.expected, problem.hint) for problem in problems

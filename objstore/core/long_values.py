@@ -23,7 +23,7 @@ _PIECES_MAX = 8
 _TEXT_BYTES_MAX = 1 << 20
 
 
-def cut(name: str, text: str) -> dict[str, str]:
+def split_long_value(name: str, text: str) -> dict[str, str]:
     """Returns the pieces of a text by metadata name. An empty text gives ''. Raises BadRequest if it is too long."""
     if not text:
         return {name: ""}

@@ -73,7 +73,7 @@ def is_id(text: str) -> bool:
     return _is_id(text) is not None
 
 
-def began(upload: str) -> Timestamp:
+def start_time_of(upload: str) -> Timestamp:
     """Returns the time at which the upload with this id began."""
     return Timestamp(int(upload[:16], 16))
 
@@ -112,7 +112,7 @@ def replaced_marker_name(upload: str, hundred: int | None = None) -> str:
     return f"{parts_prefix(upload)}again{'' if hundred is None else f'{hundred:03d}'}"
 
 
-def swifts_container(bucket: str) -> str:
+def swift_upload_container(bucket: str) -> str:
     """Returns the container in which Swift's own S3 API stores a bucket's uploads.
 
     There, `k/u` is upload u of key k, and `k/u/7` is its 7th part.
@@ -120,11 +120,11 @@ def swifts_container(bucket: str) -> str:
     return f"{bucket}{_SWIFTS}"
 
 
-def is_swifts_container(name: str) -> bool:
+def is_swift_upload_container(name: str) -> bool:
     return name.endswith(_SWIFTS)
 
 
-def swifts_prefix(key: str, upload: str) -> str:
+def swift_upload_prefix(key: str, upload: str) -> str:
     return f"{key}/{upload}/"
 
 

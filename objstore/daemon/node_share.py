@@ -37,7 +37,7 @@ def predecessors(key: str, me: str, members: Collection[str]) -> list[str]:
     return order[: order.index(me)]
 
 
-def belongs(container: str, entry: str, process: int, processes: int) -> bool:
+def belongs_to_process(container: str, entry: str, process: int, processes: int) -> bool:
     """Returns whether an entry belongs to daemon number `process`, counted from 0, out of `processes`.
 
     This is Swift's scheme, for operators who number their daemons. If `processes` is 0, the work is not split. See

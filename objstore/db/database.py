@@ -363,7 +363,7 @@ class Database:
         """Removes committed rows from the pending file. If that fails, they are merged again, which is harmless."""
         fs, path = self.shared.fs, self.location.pending_path
         try:
-            self._with_pending_lock(lambda: pending.forget(fs, path, merged), LOCK_TIMEOUT_S)
+            self._with_pending_lock(lambda: pending.remove_merged_records(fs, path, merged), LOCK_TIMEOUT_S)
         except (LockTimeout, DeviceUnavailable, OSError) as error:
             self.shared.logger.warning(
                 "path=%r problem=%s: merged rows remain in the pending file and will be merged again", path, error

@@ -106,14 +106,14 @@ def merge_container(stored: ContainerRow | None, incoming: ContainerRow) -> Cont
         delete_timestamp=delete,
         object_count=object_count,
         bytes_used=old.bytes_used if incoming.bytes_used is None else incoming.bytes_used,
-        deleted=int(is_gone(put, delete, object_count)),
+        deleted=int(is_container_deleted(put, delete, object_count)),
         storage_policy_index=(
             old.storage_policy_index if incoming.storage_policy_index is None else incoming.storage_policy_index
         ),
     )
 
 
-def is_gone(put_timestamp: str, delete_timestamp: str, object_count: int | None) -> bool:
+def is_container_deleted(put_timestamp: str, delete_timestamp: str, object_count: int | None) -> bool:
     """Returns whether a container with these values is deleted. Timestamps are compared as text, as on disk."""
     return delete_timestamp > put_timestamp and not object_count
 

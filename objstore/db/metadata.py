@@ -56,7 +56,7 @@ def live(metadata: Metadata) -> Iterator[tuple[str, str]]:
             yield name, value
 
 
-def blanked(metadata: Metadata, timestamp: Timestamp, kept: frozenset[str] = frozenset()) -> Metadata:
+def cleared_for_deletion(metadata: Metadata, timestamp: Timestamp, kept: frozenset[str] = frozenset()) -> Metadata:
     """Returns the metadata that a deletion leaves: every item is removed, except the lower-case names in `kept`."""
     wiped = {name: ["", timestamp.internal] for name in metadata if name.lower() not in kept}
     return merged(metadata, wiped)

@@ -53,14 +53,14 @@ def raise_sync_points(connection: sqlite3.Connection, points: Iterable[tuple[str
 
 
 def has_idle_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> bool:
-    """Returns whether forget_sync_points() would remove a point."""
+    """Returns whether remove_idle_sync_points() would remove a point."""
     return any(
         connection.execute(f"SELECT 1 FROM {table} WHERE {_IS_IDLE} LIMIT 1", (_seconds(cutoff),)).fetchone()
         for table in _TABLES
     )
 
 
-def forget_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
+def remove_idle_sync_points(connection: sqlite3.Connection, cutoff: Timestamp) -> None:
     """Removes the points that have not been confirmed since `cutoff`. A replica that returns starts at its first
     row."""
     for table in _TABLES:

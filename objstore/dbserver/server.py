@@ -222,7 +222,7 @@ def digest_headers(request: Request, info: DatabaseStat | None) -> dict[str, str
     return {DIGEST: str(NO_DATABASE) if info is None else digest_of(info)}
 
 
-def later_headers(timestamp: Timestamp, info: DatabaseStat, names: Iterable[str] = ()) -> dict[str, str]:
+def newer_timestamp_headers(timestamp: Timestamp, info: DatabaseStat, names: Iterable[str] = ()) -> dict[str, str]:
     """Returns the LATER header (core/http/headers.py) if the database has a newer timestamp than the request.
 
     names: The metadata names that the request sets.

@@ -14,7 +14,7 @@ from objstore.cache.connection import address_of
 from objstore.cache.memcached import MemcachedCache, MemcachedLimits
 from objstore.cache.memory import MemoryCache
 from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, SettingType, boolean, choice, decimal, number, reads, setting, text
 from objstore.http.wsgi.environ import CACHE, CacheService, Environ, StartResponse, WSGIApp
@@ -120,5 +120,5 @@ def _shared_conf(global_conf: dict[str, str]) -> dict[str, str]:
     own = {key: value for key, value in pairs.items() if key in CacheSettings.keys()}
     _, problems = CacheSettings.from_pairs(own)
     if problems:
-        raise ConfigError(located(problems, str(path), "memcache"))
+        raise ConfigError(with_location(problems, str(path), "memcache"))
     return own

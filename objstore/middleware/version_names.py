@@ -45,7 +45,7 @@ def quoted_versions(container: str, obj: str) -> str:
     return f"/{_QUOTED}versions{_QUOTED}{quoted(container)}/{_QUOTED}{quoted(obj)}{_QUOTED}"
 
 
-def following(at: Timestamp) -> Timestamp:
+def follow_up_timestamp(at: Timestamp) -> Timestamp:
     """Returns the timestamp for a follow-up to a write at `at`. It sorts after that write and before any other."""
     return Timestamp(at.ticks, at.offset + 1)
 

@@ -81,7 +81,7 @@ def verified_bytes(stored: StoredObject, checker: BodyChecker, threads: DeviceTh
     return data
 
 
-def check_whole(stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine) -> None:
+def verify_body(stored: StoredObject, checker: BodyChecker, threads: DeviceThreads, quarantine: Quarantine) -> None:
     """Like verified_bytes(), for a body that is then sent from its file.
 
     It keeps no data, and so can use small reads, which cost a fraction of one large read.
@@ -113,7 +113,7 @@ def send_checked(
     if stored.size <= TINY_BYTES or stored.body.fd is None:
         sink.send(verified_bytes(stored, checker, threads, quarantine))
         return
-    check_whole(stored, checker, threads, quarantine)
+    verify_body(stored, checker, threads, quarantine)
     _send_span(sink, stored, ByteSpan(0, stored.size), threads)
 
 
@@ -255,7 +255,7 @@ class CacheDroppingBody:
 
 
 def _send_span(sink: BodySink, stored: StoredObject, span: ByteSpan, threads: DeviceThreads) -> None:
-    """Sends a span. An object of up to SMALL_BYTES is already cached, because check_whole() has just read it."""
+    """Sends a span. An object of up to SMALL_BYTES is already cached, because verify_body() has just read it."""
     fd = stored.body.fd
     if fd is None:
         for piece in _pieces(stored, span, threads):

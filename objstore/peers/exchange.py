@@ -2,7 +2,7 @@
 
 BackendCaller.start() connects and sends. An idle connection makes that immediate, whereas a new one can take up to the
 connect timeout. BackendCaller.connect() and send() do the same in two steps, for callers that first need to know which
-servers are reachable. poll() checks for a response, and wait_for_some() waits until one of several exchanges has one.
+servers are reachable. poll() checks for a response, and wait_for_completed() waits for one of several exchanges.
 
 An exchange completes once, with either `head` or `failure`. The head is the final one, or the 100 Continue if an
 interim response was requested. A peer's failure raises no exception. The proxy's reads and writes are built on this.
@@ -295,7 +295,7 @@ class BackendExchange:
         self.failure = error
 
 
-def wait_for_some(exchanges: Sequence[BackendExchange], deadline_s: float) -> list[BackendExchange]:
+def wait_for_completed(exchanges: Sequence[BackendExchange], deadline_s: float) -> list[BackendExchange]:
     """Waits for exchanges to complete and returns them. Returns [] if the deadline (green.monotonic) passes first."""
     is_over = not exchanges
     while True:

@@ -21,7 +21,7 @@ from typing import Protocol
 
 from objstore.http.client.api import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.status import is_success
-from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
@@ -138,7 +138,7 @@ class NodeClient:
         try:
             deadline_s = green.monotonic() + answer_s
             while waiting:
-                completed = wait_for_some(waiting, deadline_s)
+                completed = wait_for_completed(waiting, deadline_s)
                 for exchange in completed or waiting:
                     if not completed:
                         exchange.abort(PeerTimedOut(f"no response to {method} within {answer_s:g} s"))

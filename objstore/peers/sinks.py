@@ -16,7 +16,7 @@ from objstore.http.client.api import PIECES_AT_MOST, PeerBroken, PeerError, Peer
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.runtime import green
-from objstore.wire.object_put import Offers
+from objstore.wire.object_put import UploadCapabilities
 
 Piece = bytes | memoryview
 
@@ -26,7 +26,7 @@ class UploadSink:
 
     __slots__ = ("exchange", "offers", "_backlog", "_progress_s")
 
-    def __init__(self, exchange: BackendExchange, offers: Offers) -> None:
+    def __init__(self, exchange: BackendExchange, offers: UploadCapabilities) -> None:
         self.exchange = exchange
         self.offers = offers
         self._backlog: deque[Piece] = deque()

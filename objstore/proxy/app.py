@@ -16,7 +16,7 @@ from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys
 from objstore.authz.check import denial, is_owner
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import reads
 from objstore.core.errors import (
@@ -43,13 +43,13 @@ from objstore.http.wsgi.environ import (
     client_path_of,
 )
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, explained, page
+from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.peers.local.objects import LocalObjects
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
-from objstore.proxy.filter_services.small_objects import Collector, reads_plainly
+from objstore.proxy.filter_services.small_objects import Collector, can_bypass_filters
 from objstore.proxy.handlers import cors, discovery
 from objstore.proxy.handlers.access_report import AccessReports
 from objstore.proxy.handlers.accounts import AccountHandlers
@@ -142,7 +142,7 @@ class ProxyApp:
         """Receives the entry points of all filters of a client pipeline, in order (missing_filters.py)."""
         names = list(filters)
         self._missing_filters = MissingFilters(names)
-        self._collects = reads_plainly(names)
+        self._collects = can_bypass_filters(names)
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
         """Receives the access keys of all auth filters while a client pipeline is built."""
@@ -200,9 +200,9 @@ class ProxyApp:
         try:
             return self._respond(request)
         except BadRequest as error:
-            return explained(HTTPStatus.BAD_REQUEST, error)
+            return response_for_error(HTTPStatus.BAD_REQUEST, error)
         except BodyTooLarge as error:
-            return explained(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error)
+            return response_for_error(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error)
         except ClientDisconnected:
             return page(CLIENT_CLOSED_REQUEST)
         except ClientTooSlow:
@@ -222,7 +222,7 @@ class ProxyApp:
         if environ["PATH_INFO"] == discovery.PATH:
             response = self._discovery.respond(request)
             if "HTTP_ORIGIN" in environ:
-                cors.open_to_all(environ["HTTP_ORIGIN"], response.headers)
+                cors.allow_all_origins(environ["HTTP_ORIGIN"], response.headers)
             return response
         path = route(environ, self._services.cluster.limits)
         if isinstance(path, RoutingFailure):
@@ -327,7 +327,7 @@ def _policy_settings(file: str, settings: ProxySettings, cluster: Cluster) -> di
             continue
         policy = cluster.policies.by_index(name.rpartition(":")[2])
         own, wrong = settings.for_policy({key: entry.value for key, entry in entries.items()})
-        problems += located(wrong, file, name)
+        problems += with_location(wrong, file, name)
         if policy is not None:
             found[policy.index] = own.of_cluster(cluster.is_strong)
     if problems:

@@ -32,8 +32,8 @@ from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import after
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.timestamps import jittered_timestamp_after
+from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime import green
 from objstore.wire import account_info, container_info
 from objstore.wire.account_update import AccountUpdate
@@ -245,10 +245,10 @@ class InfoCache:
         deleted_at, now = container_info.deleted_at(headers), services.clock.now()
         if abs(now.seconds - deleted_at.seconds) < ABANDONED_S:
             return ContainerInfo(HTTPStatus.SERVICE_UNAVAILABLE)
-        stamp = after(deleted_at, now)
+        stamp = jittered_timestamp_after(deleted_at, now)
         common = [("Host", "localhost"), ("X-Timestamp", stamp.internal), *trace_headers(environ)]
         request = BackendRequest("POST", place.path, [*common, ("Content-Length", "0")])
-        services.write(place, same_for_all(request), use_replication=uses_replication(environ))
+        services.write(place, plan_without_targets(request), use_replication=uses_replication(environ))
         return self.container_now(environ, account, container)
 
     def _fetch_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:

@@ -37,7 +37,7 @@ def served_devices(ring: Ring, addresses: Collection[str], port: int) -> dict[st
     }
 
 
-def is_named_here(ring: Ring, addresses: Collection[str], device: str) -> bool:
+def has_local_device_named(ring: Ring, addresses: Collection[str], device: str) -> bool:
     """Returns whether the ring has a drive with this name at a local address, with any port.
 
     A server with another port may share the directory of drives, and the data on such a drive belongs to that server.

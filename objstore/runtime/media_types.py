@@ -30,10 +30,10 @@ _SHORT = {
 
 def guess_media_type(name: str) -> str | None:
     """Returns the media type of a name, such as 'text/plain' for 'notes.txt', or None for an unknown extension."""
-    return guess_among(_system_types(), name)
+    return media_type_from(_system_types(), name)
 
 
-def guess_among(types: dict[str, str], name: str) -> str | None:
+def media_type_from(types: dict[str, str], name: str) -> str | None:
     """Returns the media type of a name from `types`, whose keys are extensions with their dot."""
     base, extension = splitext(name)
     if extension.lower() in _SHORT:

@@ -165,7 +165,7 @@ class S3Call:
 
     def body(self, most: int = BODY_BYTES_MAX) -> bytes:
         """Reads and returns the whole body, verified against its signature and checksums. Raises S3Error."""
-        data = whole_body(self.environ, self.payload or self.environ["wsgi.input"], most)
+        data = read_whole_body(self.environ, self.payload or self.environ["wsgi.input"], most)
         if self.payload is not None:
             self.payload.finish()
         _compare(hashlib.md5(data, usedforsecurity=False).hexdigest(), checksums.md5_of_header(self.environ))
@@ -349,7 +349,7 @@ def _compare(found: str, stated: str | None) -> None:
         raise S3Error("BadDigest", "The MD5 digest of the received body does not match Content-MD5.")
 
 
-def whole_body(environ: Environ, source: Any, most: int) -> bytes:
+def read_whole_body(environ: Environ, source: Any, most: int) -> bytes:
     """Reads a whole body from wsgi.input or a reader on top of it. Raises S3Error if it exceeds `most` bytes."""
     length = environ.get("CONTENT_LENGTH") or ""
     size = int(length[:18]) if length.isdigit() else None

@@ -21,7 +21,7 @@ from collections.abc import Mapping
 from objstore.core.http.headers import is_true, title
 from objstore.core.info import AccountInfo
 from objstore.core.names import wsgi_of
-from objstore.wire.header_values import Header, count, under
+from objstore.wire.header_values import Header, count, headers_with_prefix
 
 STATUS = "x-account-status"
 DELETED: Mapping[str, str] = {STATUS: "Deleted"}
@@ -54,7 +54,7 @@ def decode(status: int, headers: Mapping[str, str]) -> AccountInfo:
         container_count=count(headers, "x-account-container-count"),
         object_count=count(headers, "x-account-object-count"),
         bytes_used=count(headers, "x-account-bytes-used"),
-        meta=under(headers, "x-account-meta-"),
-        sysmeta=under(headers, "x-account-sysmeta-"),
-        policy_usage={name: count(headers, f"{_OF_POLICY}{name}") for name in under(headers, _OF_POLICY)},
+        meta=headers_with_prefix(headers, "x-account-meta-"),
+        sysmeta=headers_with_prefix(headers, "x-account-sysmeta-"),
+        policy_usage={name: count(headers, f"{_OF_POLICY}{name}") for name in headers_with_prefix(headers, _OF_POLICY)},
     )

@@ -79,7 +79,7 @@ def is_plain(headers: Mapping[str, str], own: str) -> bool:
     return not any(name in _MANIFEST_HEADERS or (name.startswith(_SYSMETA) and name != own) for name in headers)
 
 
-def here(are_here: Iterable[bool]) -> str:
+def encode_presence(are_here: Iterable[bool]) -> str:
     """Returns the value of the HERE header."""
     return "".join("1" if is_here else "0" for is_here in are_here)
 
@@ -88,7 +88,7 @@ def total_bytes(wanted: Iterable[CollectItem]) -> int:
     return sum(each.size for each in wanted)
 
 
-def are_here(digits: str, length: int, wanted: Sequence[CollectItem]) -> list[bool]:
+def parse_presence(digits: str, length: int, wanted: Sequence[CollectItem]) -> list[bool]:
     """Returns which objects a response contains. Raises ValueError if the response is invalid.
 
     digits: The value of the HERE header.

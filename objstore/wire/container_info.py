@@ -29,7 +29,7 @@ from objstore.wire.account_update import AccountUpdate
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.container_change import POSTED
 from objstore.wire.container_update import UNSHARDED
-from objstore.wire.header_values import count, under
+from objstore.wire.header_values import count, headers_with_prefix
 from objstore.wire.request import POLICY_INDEX, of_policy
 
 SHARDING_STATE = "x-backend-sharding-state"
@@ -40,7 +40,7 @@ RECORD_TYPE = "x-backend-record-type"
 RECORD_POLICY = "x-backend-record-storage-policy-index"
 
 
-class History(NamedTuple):
+class ContainerTimestamps(NamedTuple):
     """The timestamps and policy that one replica has for a container. Timestamps are in internal form, as text."""
 
     created_at: str = ZERO.internal
@@ -59,7 +59,7 @@ class History(NamedTuple):
         }
 
 
-NO_DATABASE = History()
+NO_DATABASE = ContainerTimestamps()
 
 
 def usage(object_count: int, bytes_used: int) -> dict[str, str]:
@@ -79,8 +79,8 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         versions=headers.get("x-versions-location"),
         sharding_state=sharding_state(headers),
         was_deleted=was_deleted(headers),
-        meta=under(headers, "x-container-meta-"),
-        sysmeta=under(headers, "x-container-sysmeta-"),
+        meta=headers_with_prefix(headers, "x-container-meta-"),
+        sysmeta=headers_with_prefix(headers, "x-container-sysmeta-"),
     )
 
 

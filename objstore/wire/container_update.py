@@ -39,7 +39,7 @@ UNSHARDED = frozenset({"", "unsharded"})
 """The sharding states of a container that holds all its rows. Servers without sharding support report ""."""
 
 
-class Cause(NamedTuple):
+class OriginatingRequest(NamedTuple):
     """The request that changed the object, for the logs of container servers."""
 
     transaction_id: str = ""
@@ -67,7 +67,7 @@ class ContainerUpdate(NamedTuple):
     etag: str = DELETED_ETAG
     content_type_timestamp: Timestamp | None = None
     meta_timestamp: Timestamp | None = None
-    cause: Cause = Cause()
+    cause: OriginatingRequest = OriginatingRequest()
 
     @property
     def is_delete(self) -> bool:
@@ -132,7 +132,7 @@ def decode(op: str, names: tuple[str, str, str], header: Header, policy_index: i
     policy_index: The policy, as the receiver has interpreted its header.
     """
     timestamp = time("x-timestamp", required(header, "x-timestamp"))
-    cause = Cause(header("x-trans-id") or "", header("referer") or "")
+    cause = OriginatingRequest(header("x-trans-id") or "", header("referer") or "")
     if op == "DELETE":
         return ContainerUpdate(op, *names, policy_index, timestamp, cause=cause)
     size = number("x-size", required(header, "x-size"))
@@ -155,7 +155,7 @@ over SENT_OVERRIDE.
 ROW_ETAG = f"{KEPT_OVERRIDE}etag"
 
 
-def listed(size: int, stored: Mapping[str, str], sent: Header = lambda name: None) -> tuple[int, str, str]:
+def listing_values(size: int, stored: Mapping[str, str], sent: Header = lambda name: None) -> tuple[int, str, str]:
     """Returns the size, content type and ETag for an object's row.
 
     size: The size of the object's data.

@@ -43,7 +43,7 @@ def count(headers: Mapping[str, str], name: str) -> int:
     return int(text) if text.isascii() and text.isdigit() and len(text) < _DIGITS_MAX else 0
 
 
-def under(headers: Mapping[str, str], prefix: str) -> dict[str, str]:
+def headers_with_prefix(headers: Mapping[str, str], prefix: str) -> dict[str, str]:
     """Returns the headers whose names start with the prefix, keyed by the rest of their names."""
     return {name[len(prefix) :]: value for name, value in headers.items() if name.startswith(prefix)}
 

@@ -99,7 +99,7 @@ def object_length(header: Header) -> int | None:
     return int(text) if text.isascii() and text.isdigit() else None
 
 
-class Offers(NamedTuple):
+class UploadCapabilities(NamedTuple):
     """The capabilities that a server announces in its 100 Continue.
 
     commit: It commits in two phases.
@@ -119,7 +119,7 @@ class Offers(NamedTuple):
         return [(name, "yes") for name, is_offered in zip(_OFFERS, self, strict=True) if is_offered]
 
     @classmethod
-    def of(cls, headers: Mapping[str, str]) -> Offers:
+    def of(cls, headers: Mapping[str, str]) -> UploadCapabilities:
         return cls(*[is_true(headers.get(name.lower())) for name in _OFFERS])
 
 
@@ -132,12 +132,12 @@ _OFFERS = (
 )
 
 
-def opening(boundary: str) -> bytes:
+def mime_preamble(boundary: str) -> bytes:
     """Returns the bytes that precede the object."""
     return f"--{boundary}\r\nX-Document: object body\r\n\r\n".encode("latin-1")
 
 
-def ending(boundary: str, footers: Mapping[str, str]) -> bytes:
+def mime_epilogue(boundary: str, footers: Mapping[str, str]) -> bytes:
     """Returns the bytes that follow the object."""
     document = json.dumps(footers).encode()
     checksum = hashlib.md5(document, usedforsecurity=False).hexdigest().encode()
@@ -258,7 +258,7 @@ class FramedBody:
         while self._fill():
             if len(self._buffer) > MAX_FOOTER_BYTES:
                 raise BadFooters("too much data follows the footers")
-        self._source.begin_next_sequence(Offers(commit=True, footers=True).headers())
+        self._source.begin_next_sequence(UploadCapabilities(commit=True, footers=True).headers())
         self._is_source_done = False
         self._buffer.clear()
         try:

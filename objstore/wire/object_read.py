@@ -47,7 +47,7 @@ def compared_etag(header: Header, stored: Mapping[str, str], etag: str) -> str:
     return etag
 
 
-def is_sent_whole(header: Header, stored: Mapping[str, str]) -> bool:
+def ignores_range(header: Header, stored: Mapping[str, str]) -> bool:
     """Returns whether a Range header is ignored."""
     return any(name in stored for name in _names(header(WHOLE_IF_PRESENT)))
 
@@ -60,7 +60,7 @@ def add_timestamps(headers: dict[str, str], changed: Timestamp, written: Timesta
     headers[WRITTEN] = headers["x-backend-durable-timestamp"] = written.internal
 
 
-def absence(deleted: Timestamp | None) -> dict[str, str]:
+def not_found_headers(deleted: Timestamp | None) -> dict[str, str]:
     """Returns the headers of a 404. `deleted` is None if there is no record of the name."""
     return {} if deleted is None else {CHANGED: deleted.internal}
 

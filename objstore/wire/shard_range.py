@@ -157,7 +157,7 @@ def is_report(header: Header) -> bool:
     return (header(RECORD_TYPE) or "").lower() == "shard"
 
 
-def is_wanted(header: Header, is_sharded: bool) -> bool:
+def requests_ranges(header: Header, is_sharded: bool) -> bool:
     """Returns whether a GET requests ranges. is_sharded is true for a sharded or sharding container."""
     kind = (header(RECORD_TYPE) or "").lower()
     return kind == "shard" or (kind == "auto" and is_sharded)

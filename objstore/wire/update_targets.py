@@ -108,7 +108,7 @@ def listed(taken: Iterable[bool]) -> dict[str, str]:
     return {LISTED: ",".join([str(position) for position, is_taken in enumerate(taken) if is_taken]) or "-"}
 
 
-def taken_of(targets: Sequence[UpdateTarget], headers: Mapping[str, str]) -> list[UpdateTarget]:
+def acknowledged_targets(targets: Sequence[UpdateTarget], headers: Mapping[str, str]) -> list[UpdateTarget]:
     """Returns the targets of a request that have stored the row, according to its response."""
     text = headers.get(LISTED)
     if text is None:

@@ -246,7 +246,9 @@ def with_a_newer_one(committed):
 
 
 def forgotten(committed):
-    return lambda place, fs: records.forget(fs, broker_at(place).database.location.pending_path, committed)
+    return lambda place, fs: records.remove_merged_records(
+        fs, broker_at(place).database.location.pending_path, committed
+    )
 
 
 def where_databases_are(place):

@@ -166,7 +166,7 @@ def _clocks_trusted() -> None:
 
 def _containers_trust_clocks() -> None:
     """A container change keeps the timestamp of the clock and is never given a later one."""
-    database_timestamps.after = lambda latest, now: now
+    database_timestamps.jittered_timestamp_after = lambda latest, now: now
 
 
 def _accounts_hear_later() -> None:

@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 from objstore.admin.reports.node_report import node_report
 from objstore.admin.reports.request_history import day_report
 from objstore.admin.users import token_keys
-from objstore.admin.users.propagation import change_here, put_keys_here
+from objstore.admin.users.propagation import apply_access_keys, apply_user_change
 from objstore.cluster.agent import join, service
 from objstore.cluster.agent.app import AgentApp
 from objstore.cluster.agent.client import CoordinatorClient, connect
@@ -85,9 +85,9 @@ class Node:
             call_with_timeout,
             fs=fs,
             round_s=PATIENCE_S,
-            users=partial(change_here, self.directory),
-            token_keys=partial(token_keys.change_here, self.directory),
-            access_keys=partial(put_keys_here, self.directory),
+            users=partial(apply_user_change, self.directory),
+            token_keys=partial(token_keys.apply_key_change, self.directory),
+            access_keys=partial(apply_access_keys, self.directory),
             reports={"status": partial(node_report, self.directory), "requests": partial(day_report, self.directory)},
         )
         app = AgentApp(self.agent, self._agents.blocking)

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.cluster.agent.client import CoordinatorClient, connect
-from objstore.cluster.state.node_state import differing
+from objstore.cluster.state.node_state import differing_rings
 from tests.support.cluster import Cluster, until
 from tests.support.ports import PortBlock
 
@@ -116,6 +116,6 @@ class Machines:
         def is_even() -> bool:
             facts = running[0].client.facts()
             heard = [node for node in facts.nodes if not node.problem and node.age_s is not None]
-            return len(heard) == len(running) and not list(differing(facts))
+            return len(heard) == len(running) and not list(differing_rings(facts))
 
         until(is_even, "every node has the same rings")

@@ -20,7 +20,7 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 from objstore.config.cluster import load_cluster
 from objstore.config.sync_realms import FILE_NAME, load_realms
-from objstore.container.passes.sync.daemon import ContainerSyncDaemon, share_in
+from objstore.container.passes.sync.daemon import ContainerSyncDaemon, sync_share_of
 from objstore.container.passes.sync.peer import RemoteCluster
 from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
 from objstore.core.http.headers import environ_key
@@ -174,7 +174,7 @@ class SyncWorld:
             Databases(KIND, logging.getLogger("test")),
             self.cluster.secrets,
             lambda: self._realms,
-            lambda device, partition: share_in(self.ring, {"127.0.0.1"}, port, device, partition),
+            lambda device, partition: sync_share_of(self.ring, {"127.0.0.1"}, port, device, partition),
             RemoteCluster([self.way]),
             InternalClient(self._near_side(), "sync under test"),
             SystemClock(),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from objstore.account.handlers.read import missing
 from objstore.account.service import AccountService, metadata_of
 from objstore.core.errors import NotFound
-from objstore.dbserver.server import later_headers
+from objstore.dbserver.server import newer_timestamp_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -23,7 +23,7 @@ def post(service: AccountService, request: Request) -> Response:
         return missing(None)
     if before.is_deleted:
         return missing(before)
-    return plain(HTTPStatus.NO_CONTENT, headers=later_headers(timestamp, before, items))
+    return plain(HTTPStatus.NO_CONTENT, headers=newer_timestamp_headers(timestamp, before, items))
 
 
 def delete(service: AccountService, request: Request) -> Response:
@@ -37,5 +37,7 @@ def delete(service: AccountService, request: Request) -> Response:
     if before.is_deleted:
         return missing(before)
     if before.put_timestamp >= timestamp.internal:
-        return plain(HTTPStatus.CONFLICT, "The account has a newer PUT timestamp", later_headers(timestamp, before))
+        return plain(
+            HTTPStatus.CONFLICT, "The account has a newer PUT timestamp", newer_timestamp_headers(timestamp, before)
+        )
     return Response(HTTPStatus.NO_CONTENT, {"content-type": "text/html; charset=utf-8", **account_info.DELETED})

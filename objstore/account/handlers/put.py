@@ -6,8 +6,8 @@ from objstore.account.service import AccountService, metadata_of
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.db.account.broker import AccountBroker
-from objstore.db.merge import ContainerRow, is_gone
-from objstore.dbserver.server import later_headers
+from objstore.db.merge import ContainerRow, is_container_deleted
+from objstore.dbserver.server import newer_timestamp_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -36,17 +36,19 @@ def put_account(service: AccountService, request: Request, path: BackendPath) ->
     if before.is_deleted:
         if before.delete_timestamp >= timestamp.internal:
             return plain(
-                HTTPStatus.CONFLICT, "The account has a newer DELETE timestamp", later_headers(timestamp, before)
+                HTTPStatus.CONFLICT,
+                "The account has a newer DELETE timestamp",
+                newer_timestamp_headers(timestamp, before),
             )
         return plain(HTTPStatus.CREATED)
-    return plain(HTTPStatus.ACCEPTED, headers=later_headers(timestamp, before, items))
+    return plain(HTTPStatus.ACCEPTED, headers=newer_timestamp_headers(timestamp, before, items))
 
 
 def put_row(service: AccountService, request: Request, path: BackendPath) -> Response:
     """Stores a container's row durably. Responds with 201, or with 204 if the container reports its deletion."""
     assert path.container is not None
     put, delete, object_count, bytes_used, policy_index = account_update.decode(request.header)
-    is_deleted = int(is_gone(put, delete, object_count))
+    is_deleted = int(is_container_deleted(put, delete, object_count))
     if not is_deleted:  # Deleting a container frees space and waits for this row, so it must work on a full drive.
         service.node.check_free_space(path)
     broker = service.broker(path)

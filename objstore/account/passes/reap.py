@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
-from objstore.account.passes.reap_plan import is_ours, shared_out
+from objstore.account.passes.reap_plan import is_reaped_locally, targets_for_replica
 from objstore.account.passes.reap_settings import AccountReaperSettings
 from objstore.authz.removal import RULES, ObjectRemoval, check_removal, is_guarded
 from objstore.config.settings import reads
@@ -120,7 +120,7 @@ class AccountReaper:
         if overdue_s < 0:
             return
         for container, count in containers_of(location):
-            if is_ours(container, index, primary_count, overdue_s):
+            if is_reaped_locally(container, index, primary_count, overdue_s):
                 base = f"{device}/{found.account}/{container}"
                 for number in range(min(1 + max(count, 0) // OBJECTS_PER_JOB, JOBS_PER_CONTAINER)):
                     yield ReapContainerJob(f"{base}#{number}", device, found.account, container, overdue_s)
@@ -307,7 +307,7 @@ class AccountReaper:
                 partition,
                 f"/{job.account}/{job.container}/{name}",
                 [
-                    *encode(CONTAINER, shared_out(containers, place, len(nodes))),
+                    *encode(CONTAINER, targets_for_replica(containers, place, len(nodes))),
                     of_policy(policy_index),
                     ("X-Timestamp", timestamp),
                 ],
@@ -327,7 +327,7 @@ class AccountReaper:
                 partition,
                 f"/{job.account}/{job.container}",
                 [
-                    *encode(ACCOUNT, shared_out(accounts, place, len(nodes))),
+                    *encode(ACCOUNT, targets_for_replica(accounts, place, len(nodes))),
                     (title(OVERRIDE_DELETED), "yes"),
                     ("X-Timestamp", timestamp),
                 ],

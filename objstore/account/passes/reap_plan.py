@@ -15,7 +15,7 @@ SHARED_FOR_S = 3600.0
 T = TypeVar("T")
 
 
-def is_ours(container: str, index: int, primary_count: int, overdue_s: float) -> bool:
+def is_reaped_locally(container: str, index: int, primary_count: int, overdue_s: float) -> bool:
     """Returns whether this node reaps a container.
 
     index: This node's index among the account's primaries.
@@ -27,7 +27,7 @@ def is_ours(container: str, index: int, primary_count: int, overdue_s: float) ->
     return int.from_bytes(digest, "big") % primary_count == index
 
 
-def shared_out(targets: Sequence[T], place: int, place_count: int) -> list[T]:
+def targets_for_replica(targets: Sequence[T], place: int, place_count: int) -> list[T]:
     """Returns the update targets for the replica at index `place` of `place_count`.
 
     Together the replicas update all targets, and each replica updates at least one.

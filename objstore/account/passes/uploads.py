@@ -29,12 +29,12 @@ from objstore.core.uploads import (
     KEY,
     PARTS_PREFIX,
     UploadState,
-    began,
     bucket_of,
     hidden_container,
     is_id,
     parse_upload,
     parts_prefix,
+    start_time_of,
     upload_name,
 )
 from objstore.daemon.context import DaemonContext
@@ -164,7 +164,7 @@ class AccountUploadReaper:
 
     def _is_due(self, state: UploadState, upload: str) -> bool:
         """Returns whether an upload is old enough to be a leftover."""
-        age_s = self.clock.now().seconds - began(upload).seconds
+        age_s = self.clock.now().seconds - start_time_of(upload).seconds
         return age_s > MIN_AGE_S if state is UploadState.DONE else 0 < self.abandoned_s < age_s
 
     def _reap_parts(self, container_path: str, known: set[str], counts: Counter[str]) -> None:
@@ -174,7 +174,11 @@ class AccountUploadReaper:
         """
         for name in self._names(container_path, prefix=PARTS_PREFIX, delimiter="\0"):
             upload = name[len(PARTS_PREFIX) : -1]
-            if is_id(upload) and upload not in known and self.clock.now().seconds - began(upload).seconds > MIN_AGE_S:
+            if (
+                is_id(upload)
+                and upload not in known
+                and self.clock.now().seconds - start_time_of(upload).seconds > MIN_AGE_S
+            ):
                 part = next(self._names(container_path, prefix=parts_prefix(upload)), None)
                 head = self.client.request("HEAD", f"{container_path}/{part}")
                 head.discard()

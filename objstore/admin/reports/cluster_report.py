@@ -11,10 +11,10 @@ from objstore.admin.fan_out import NodeResponses, query_other_nodes
 from objstore.admin.reports.node_report import node_report, reason_to_json
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, overall_health, reasons
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, health_problems, overall_health
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.members import NODES_MAX
-from objstore.cluster.status.collect import copies_left
+from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
@@ -126,8 +126,8 @@ def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> I
     lost = {each for report in reports for each in _lost(report)}
     # Problems with the rings are already among the reasons.
     with contextlib.suppress(DomainError, ConfigError, OSError):
-        copies = tuple(copies_left(RingAdmin(directory).rings, lost, strong_rings(directory)))
-        yield from (_finding_here(reason, directory) for reason in reasons(ClusterSnapshot(copies=copies), 0))
+        copies = tuple(available_replica_counts(RingAdmin(directory).rings, lost, strong_rings(directory)))
+        yield from (_finding_here(reason, directory) for reason in health_problems(ClusterSnapshot(copies=copies), 0))
 
 
 def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:

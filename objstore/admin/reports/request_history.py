@@ -7,7 +7,7 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.strict_json import BadFields, Fields
-from objstore.http.telemetry.request_history import MINUTES, HistoryInterval, Minute, read, together
+from objstore.http.telemetry.request_history import MINUTES, HistoryInterval, Minute, merge_histories, read
 
 STEP = 5
 """The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
@@ -38,7 +38,7 @@ def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[l
         directory, lambda client, node: _spans_of(client.report(node, "requests")), RESPONSE_TIMEOUT_S
     )
     days = [read(directory.request_history, now_s, STEP), *others.good.values()]
-    return [_to_json(span) for span in together(days, now_s, step)], others.problems
+    return [_to_json(span) for span in merge_histories(days, now_s, step)], others.problems
 
 
 def day_report(directory: ClusterDirectory) -> dict[str, Any]:

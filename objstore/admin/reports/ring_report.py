@@ -15,7 +15,7 @@ from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.local_steps import LocalStepScheduler
 from objstore.cluster.rebalance.node_addresses import name_of
-from objstore.cluster.state.node_state import differing
+from objstore.cluster.state.node_state import differing_rings
 from objstore.cluster.state.ring_manifest import BUILDER_SUFFIX, RING_SUFFIX, digest_of, read_manifest
 from objstore.ring.builder.file import load_builder
 from objstore.ring.builder.state import RingBuilder
@@ -98,7 +98,7 @@ def ring_summaries(rings: RingAdmin) -> tuple[int | None, list[str], list[RingSu
     known, problem = rings.cluster
     notes += [problem] if problem else []
     if known is not None:
-        remote = list(differing(known))
+        remote = list(differing_rings(known))
         notes += [node.problem for node in known.nodes if node.problem]
         # On the ring coordinator, the notes already include these.
         notes += [] if rings.has_builders else [f"{known.holder}: {text}" for text in known.foreign]

@@ -21,7 +21,7 @@ from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.runtime.disk.fs import Fs
 
 
-def change_here(directory: ClusterDirectory, line: UserLine) -> None:
+def apply_user_change(directory: ClusterDirectory, line: UserLine) -> None:
     """Applies a user change from another node to the local file. Raises BadRequest."""
     try:
         with locked(directory):
@@ -37,7 +37,7 @@ def change_here(directory: ClusterDirectory, line: UserLine) -> None:
         raise BadRequest(str(error.problems[0])) from None
 
 
-def put_keys_here(directory: ClusterDirectory, lines: Sequence[AccessKeyLine]) -> None:
+def apply_access_keys(directory: ClusterDirectory, lines: Sequence[AccessKeyLine]) -> None:
     """Applies access keys from another node to the local file. Raises BadRequest."""
     try:
         pairs = [KeyPair.parse(line.option, line.value) for line in lines]

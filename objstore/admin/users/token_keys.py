@@ -33,7 +33,7 @@ KEPT = 2
 _KEY_BYTES = 32
 
 
-def change_here(directory: ClusterDirectory, key: TokenKey) -> None:
+def apply_key_change(directory: ClusterDirectory, key: TokenKey) -> None:
     """Applies a key change from another node to the local file. Raises BadRequest."""
     try:
         _put(directory, key)

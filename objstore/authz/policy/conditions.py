@@ -84,7 +84,7 @@ class PolicyCondition:
         except ValueError:
             return self.operator.is_negated
         if self.operator.takes_variables:
-            fact = single(facts)
+            fact = single_valued(facts)
             return any(self.operator.compare(parsed, (text, fact)) for text in wanted) != self.operator.is_negated
         return any(self.operator.compare(parsed, each) for each in wanted) != self.operator.is_negated
 
@@ -99,7 +99,7 @@ class PolicyCondition:
         return not self.holds(lambda key: ())
 
 
-def single(facts: ConditionLookup) -> VariableLookup:
+def single_valued(facts: ConditionLookup) -> VariableLookup:
     """Adapts a lookup for policy variables, which resolve only if the key has exactly one value."""
 
     def fact(name: str) -> str | None:

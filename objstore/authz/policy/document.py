@@ -25,7 +25,13 @@ from typing import Any
 
 from objstore.authz.policy.actions import ACCOUNT_ACTIONS, BUCKET_ACTIONS, OBJECT_ACTIONS
 from objstore.authz.policy.condition_keys import applies_to, is_known
-from objstore.authz.policy.conditions import ConditionLookup, PolicyCondition, check_variables, read_conditions, single
+from objstore.authz.policy.conditions import (
+    ConditionLookup,
+    PolicyCondition,
+    check_variables,
+    read_conditions,
+    single_valued,
+)
 from objstore.authz.policy.wildcards import matches
 from objstore.core.errors import BadRequest
 
@@ -109,7 +115,7 @@ class PolicyStatement:
         action = asked.action.lower()
         if any(matches(pattern, action) for pattern in self.actions.patterns) == self.actions.is_inverted:
             return False
-        lookup = single(asked.facts)
+        lookup = single_valued(asked.facts)
         matches_resource = any(matches(pattern, asked.resource, lookup) for pattern in self.resources.patterns)
         return matches_resource != self.resources.is_inverted and all(
             each.holds(asked.facts) for each in self.conditions

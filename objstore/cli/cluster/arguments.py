@@ -89,9 +89,9 @@ def existing_directory(arguments: argparse.Namespace) -> ClusterDirectory:
     return directory
 
 
-def ask_supervisor(directory: ClusterDirectory, message: control.Message) -> control.Message:
+def supervisor_response(directory: ClusterDirectory, message: control.Message) -> control.Message:
     """Returns the supervisor's response. Raises CommandError if it is not running or refuses the request."""
     try:
-        return supervisor.ask_supervisor(directory, message)
+        return supervisor.request_supervisor(directory, message)
     except SupervisorRequestFailed as error:
         raise CommandError(str(error), code=FAILED) from None

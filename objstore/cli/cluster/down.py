@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import time
 
-from objstore.cli.cluster.arguments import add_directory, ask_supervisor, existing_directory
+from objstore.cli.cluster.arguments import add_directory, existing_directory, supervisor_response
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.runtime.process.lock import is_held
 
@@ -23,7 +23,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = existing_directory(arguments)
-    pid = ask_supervisor(directory, {"do": "stop"})["pid"]
+    pid = supervisor_response(directory, {"do": "stop"})["pid"]
     end = time.monotonic() + _TIMEOUT_S
     while is_held(directory.run):
         if time.monotonic() > end:

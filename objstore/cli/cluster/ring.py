@@ -28,7 +28,7 @@ from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.agent.client import CoordinatorClient
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.steps import RELEASING
-from objstore.cluster.state.node_state import ClusterView, ObservedNode, differing
+from objstore.cluster.state.node_state import ClusterView, ObservedNode, differing_rings
 from objstore.ring.reload import CHECK_INTERVAL_S
 
 EXAMPLE = """\
@@ -221,7 +221,7 @@ def _manually_installed(node: ObservedNode, facts: ClusterView) -> list[str]:
 
 
 def _print_push_result(facts: ClusterView, as_json: bool, terminal: Terminal) -> int:
-    behind = {name for name, _ in differing(facts)} | {node.name for node in facts.nodes if node.problem}
+    behind = {name for name, _ in differing_rings(facts)} | {node.name for node in facts.nodes if node.problem}
     if as_json:
         terminal.say(json.dumps(facts.to_json(), indent=2))
         return FAILED if behind or facts.foreign else OK

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.reports.request_history import cluster_day, request_day
-from objstore.cli.cluster.arguments import add_cluster, ask_supervisor, existing_directory
+from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
 from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -100,7 +100,9 @@ def _source(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[Statu
 
 
 def _node(directory: ClusterDirectory) -> Mapping[str, Any]:
-    status: Mapping[str, Any] = result_of(partial(status_json, directory, ask_supervisor(directory, {"do": "status"})))
+    status: Mapping[str, Any] = result_of(
+        partial(status_json, directory, supervisor_response(directory, {"do": "status"}))
+    )
     return status
 
 
@@ -108,7 +110,7 @@ def _cluster(directory: ClusterDirectory) -> Mapping[str, Any]:
     # This import is deferred, because it loads the whole agent protocol.
     from objstore.admin.reports.cluster_report import cluster_report
 
-    ask_supervisor(directory, {"do": "status"})
+    supervisor_response(directory, {"do": "status"})
     report: Mapping[str, Any] = result_of(partial(cluster_report, directory))
     return report
 

@@ -18,7 +18,7 @@ from objstore.cli.processes.listing import hours, print_processes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.runtime.process.pid_files import pids_in
-from objstore.runtime.process.table import ONCE, ProcessInfo, indexed, objstore_processes, root_of, send_if
+from objstore.runtime.process.table import ONCE, ProcessInfo, indexed, objstore_processes, root_of, signal_if
 
 _EXAMPLE = """\
 examples:
@@ -79,7 +79,7 @@ def _is_managed(root: ProcessInfo, managed: Collection[int]) -> bool:
 def _signalled(one: ProcessInfo, number: signal.Signals, terminal: Terminal) -> bool:
     """Sends the signal and returns whether it was delivered or the process had already exited."""
     try:
-        send_if(one.pid, number, lambda process: process.title == one.title)
+        signal_if(one.pid, number, lambda process: process.title == one.title)
     except PermissionError:
         terminal.report_problem(f"{one.pid}: the process belongs to another user; try as root")
         return False

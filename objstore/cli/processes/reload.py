@@ -18,7 +18,7 @@ from objstore.cli.tool import tool_main, tool_parser
 from objstore.cluster.local.servers import read_server
 from objstore.config.server import ROLE_PORTS
 from objstore.node.daemons import role_of
-from objstore.runtime.process.table import TITLE, ProcessInfo, objstore_processes, read_process, send_if
+from objstore.runtime.process.table import TITLE, ProcessInfo, objstore_processes, read_process, signal_if
 
 _EXAMPLE = """\
 example:
@@ -53,7 +53,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     conf = Path(server.title.split(" ", 3)[3])
     read_server(conf, server.role if server.role in ROLE_PORTS else role_of(server.role), "-")
     before = _children(server.pid)
-    if not send_if(server.pid, signal.SIGHUP, lambda process: process.title == server.title):
+    if not signal_if(server.pid, signal.SIGHUP, lambda process: process.title == server.title):
         raise CommandError(f"pid {server.pid}: the process has exited", code=FAILED)
     deadline = time.monotonic() + arguments.timeout
     while time.monotonic() < deadline:

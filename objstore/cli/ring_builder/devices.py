@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from objstore.cli.ring_builder.parser import DEVICE_OPTIONS
 from objstore.cli.ring_builder.session import EXIT_OK, RingBuilderCommandError, RingBuilderSession, table
 from objstore.cli.ring_builder.views import device_dicts, device_table, device_text
-from objstore.ring.builder.device_search import DeviceSearch, found, parsed_search
+from objstore.ring.builder.device_search import DeviceSearch, matching_devices, parsed_search
 from objstore.ring.builder.new_device import NewDevice, normal_host, parsed_device, parsed_info
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Device
@@ -211,7 +211,7 @@ def _only(words: Sequence[str], field: str) -> str:
 
 
 def _found(session: RingBuilderSession, builder: RingBuilder, searches: Sequence[DeviceSearch]) -> list[Device]:
-    devices = list(found(builder.live_devices(), searches))
+    devices = list(matching_devices(builder.live_devices(), searches))
     if not devices:
         raise RingBuilderCommandError("no device matches")
     return devices

@@ -20,7 +20,7 @@ from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
 from objstore.client.location import RemoteLocation
 from objstore.client.transfer.download_directory import DownloadDirectory, PartialFile
-from objstore.client.transfer.download_range import DownloadCorrupt, DownloadRange, grouped
+from objstore.client.transfer.download_range import DownloadCorrupt, DownloadRange, group_segments
 from objstore.client.transfer.file_content import CHUNK_BYTES, md5_of
 from objstore.client.transfer.object_info import (
     RemoteObjectInfo,
@@ -139,7 +139,7 @@ class _Download:
             self._fetch_all(part, pieces)
 
     def _fetch_all(self, part: PartialFile, pieces: Sequence[ManifestSegment]) -> None:
-        byte_ranges = [DownloadRange(group) for group in grouped(pieces)]
+        byte_ranges = [DownloadRange(group) for group in group_segments(pieces)]
         if not byte_ranges:
             self._fetch_empty()
             return

@@ -22,7 +22,7 @@ class DownloadCorrupt(ClientError):
     """The received bytes do not match the expected checksum."""
 
 
-def grouped(parts: Iterable[ManifestSegment]) -> list[list[ManifestSegment]]:
+def group_segments(parts: Iterable[ManifestSegment]) -> list[list[ManifestSegment]]:
     """Groups adjacent segments up to RANGE_BYTES_MAX. A larger segment forms its own group. Empty ones are omitted."""
     groups: list[list[ManifestSegment]] = []
     size = 0

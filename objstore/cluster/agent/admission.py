@@ -19,7 +19,7 @@ from objstore.cluster.rebalance.changes import AddDrives, NewDrive, NodeAddress
 from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConflict
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.setup.drive_weights import WEIGHT_MAX
-from objstore.cluster.setup.node_layout import SharedSecrets, shared_in
+from objstore.cluster.setup.node_layout import SharedSecrets, read_shared_secrets
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
@@ -121,7 +121,7 @@ class NodeAdmission:
                 f"too many invalid join tokens from {address}; wait {_FAILURE_WINDOW_S / 60:.0f} minutes"
             )
         # Read the secrets first, so that a failure to read them does not use up the token.
-        shared = shared_in(self._directory.etc, self._directory.proxy_conf)
+        shared = read_shared_secrets(self._directory.etc, self._directory.proxy_conf)
         try:
             self._tokens.redeem(token_id, secret, int(self._clock.now().seconds))
         except TokenRefused as error:

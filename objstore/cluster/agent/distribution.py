@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from objstore.cluster.agent.rpc import PUSH_S, AgentRpc, peer_of
-from objstore.cluster.fan_out import AT_ONCE, AtOnce
+from objstore.cluster.fan_out import AT_ONCE, ParallelCaller
 from objstore.cluster.rebalance.coordinator import ForeignRing, RingCoordinator
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.membership import Membership
@@ -88,7 +88,7 @@ class Distribution:
         holder: RingCoordinator,
         installed: InstalledRings,
         calls: AgentRpc,
-        at_once: AtOnce,
+        at_once: ParallelCaller,
         monotonic: Callable[[], float] = time.monotonic,
         settled: Callable[[], int] = lambda: 0,
         steps: Callable[[ClusterView, frozenset[Address]], str] = lambda facts, known: "",

@@ -30,7 +30,7 @@ from objstore.cluster.agent.rpc import (
 )
 from objstore.cluster.agent.succession import Succession
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.fan_out import AtOnce
+from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
 from objstore.cluster.rebalance.coordinator import RingCoordinator
@@ -42,7 +42,13 @@ from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import MembersError
 from objstore.cluster.state.membership import Membership, NotCoordinator
-from objstore.cluster.state.node_state import ClusterView, NodeState, aged, cluster_view_of, encode_cluster_view
+from objstore.cluster.state.node_state import (
+    ClusterView,
+    NodeState,
+    cluster_view_of,
+    encode_cluster_view,
+    with_added_age,
+)
 from objstore.cluster.state.ring_install import InstalledRings
 from objstore.cluster.state.ring_pack import packed, unpacked
 from objstore.cluster.strict_json import BadFields, Fields
@@ -109,7 +115,7 @@ class Agent:
         keys: ClusterKeyStore,
         verifier: Verifier,
         calls: AgentRpc,
-        at_once: AtOnce,
+        at_once: ParallelCaller,
         fs: Fs,
         clock: Clock,
         wake: Callable[[], None] = lambda: None,
@@ -338,7 +344,7 @@ class Agent:
         if self._received is None:
             return encode_cluster_view(ClusterView(self.membership.members.holding.name, 0, {}, (), (), 0.0))
         since_s, facts = self._received
-        return encode_cluster_view(aged(facts, self._clock.monotonic() - since_s))
+        return encode_cluster_view(with_added_age(facts, self._clock.monotonic() - since_s))
 
     def members(self, _: bytes) -> bytes:
         return self.membership.members.to_json()
@@ -497,7 +503,7 @@ class Agent:
 
 def open_agent(
     directory: ClusterDirectory,
-    at_once: AtOnce,
+    at_once: ParallelCaller,
     *,
     fs: Fs | None = None,
     clock: Clock | None = None,

@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from objstore.cluster.local.drive_data import sampled
+from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster
@@ -88,7 +88,7 @@ def _evidence(drive: Path, cluster: Cluster) -> Iterator[tuple[Path, bool]]:
     """Yields a drive's labels and sampled files, each with whether it was written with this cluster's secrets."""
     for ring_name, label in read_labels(drive).items():
         yield drive / LABELS / ring_name, label.cluster == cluster_id(cluster.secrets)
-    yield from sampled(drive, cluster.secrets)
+    yield from sample_files(drive, cluster.secrets)
 
 
 def _rings(cluster: Cluster) -> Iterator[tuple[str, str]]:

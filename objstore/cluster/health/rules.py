@@ -190,7 +190,7 @@ def overall_health(found: Iterable[HealthProblem]) -> ClusterHealth:
     )
 
 
-def reasons(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]:
+def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]:
     """Returns all health problems, the most severe first. `now_s` is in seconds since the epoch."""
     found = [
         *_replica_problems(facts.copies),

@@ -15,7 +15,7 @@ _FILES_CHECKED = 3
 _DATABASES = ("accounts/*/*/*/*.db", "containers/*/*/*/*.db")
 
 
-def sampled(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool]]:
+def sample_files(drive: Path, secrets: HashSecrets) -> Iterator[tuple[Path, bool]]:
     """Yields each sampled file and whether its stored name hashes to its path. Unreadable files are skipped."""
     for pattern in _DATABASES:
         for file in islice(drive.glob(pattern), _FILES_CHECKED):
@@ -35,7 +35,7 @@ def foreign_file(drive: Path, secrets: HashSecrets) -> Path | None:
     """Returns a file of another cluster, but only if the sample has no file of this one, so that a few stray files do
     not disqualify a drive."""
     first = None
-    for file, is_ours in sampled(drive, secrets):
+    for file, is_ours in sample_files(drive, secrets):
         if is_ours:
             return None
         first = first or file

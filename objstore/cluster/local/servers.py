@@ -15,7 +15,7 @@ from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.local import console_origins, removed_nodes
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, IniEntry, IniFile, read_ini
 from objstore.config.report import check
 from objstore.config.server import ROLE_PORTS, ServerSettings
@@ -109,7 +109,7 @@ def scan_server(path: Path, role: str, node: str) -> ServerFile:
     ini = read_ini(path)
     settings, invalid = _own_settings(ini)
     if invalid:
-        raise ConfigError(located(invalid, str(path), DEFAULT))
+        raise ConfigError(with_location(invalid, str(path), DEFAULT))
     return ServerFile(role, node, ini, settings)
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from objstore.client.errors import ChannelError
 from objstore.client.exchange import BoundedResponse, exchange_once
-from objstore.cluster.fan_out import AT_ONCE, AtOnce
+from objstore.cluster.fan_out import AT_ONCE, ParallelCaller
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
@@ -39,7 +39,7 @@ class ForeignNodes:
     def __init__(
         self,
         etc: Path,
-        at_once: AtOnce,
+        at_once: ParallelCaller,
         monotonic: Callable[[], float] = time.monotonic,
         ask: Callable[[Address], Digests | None] | None = None,
     ) -> None:

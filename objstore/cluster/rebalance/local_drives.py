@@ -79,7 +79,7 @@ class LocalDrives:
         path = self.path(new) if new else None
         usage = measure_usage(servers, self._rings(), [] if path is None else [path])
         return DriveInspection(
-            self.left_on(held), None if path is None else drive_weights.of_own_file_system(path), usage
+            self.left_on(held), None if path is None else drive_weights.dedicated_drive_weight(path), usage
         )
 
     def left_on(self, drives: Sequence[str]) -> int | None:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import partial
 
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.fan_out import AtOnce
+from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
 from objstore.cluster.local.servers import scan_servers
@@ -37,7 +37,7 @@ class LocalStepScheduler:
     """The step scheduler of one directory. Every method can raise OSError, LockTimeout, ConfigError or DomainError."""
 
     def __init__(
-        self, directory: ClusterDirectory, at_once: AtOnce, fs: Fs | None = None, clock: Clock | None = None
+        self, directory: ClusterDirectory, at_once: ParallelCaller, fs: Fs | None = None, clock: Clock | None = None
     ) -> None:
         self._directory = directory
         self._at_once = at_once

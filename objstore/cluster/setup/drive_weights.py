@@ -35,7 +35,7 @@ def by_size(paths: Sequence[Path]) -> dict[str, int]:
     return {path.name: _weight(_size(path) // sharing[os.stat(path).st_dev]) for path in paths}
 
 
-def of_own_file_system(path: Path) -> int | None:
+def dedicated_drive_weight(path: Path) -> int | None:
     """Returns the weight of a drive that has its own file system.
 
     Returns None if the drive shares the file system of its parent directory or cannot be inspected.

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.cluster.local.drive_data import sampled
+from objstore.cluster.local.drive_data import sample_files
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
@@ -77,7 +77,7 @@ def prepare_drives(paths: Sequence[Path], fs: Fs) -> NodeDrives:
 def check_data(drives: NodeDrives, secrets: HashSecrets) -> None:
     """Raises DriveError if a drive has a label or data of another cluster, and OSError if it cannot be read."""
     for path in drives.paths:
-        foreign = next((file for file, is_ours in sampled(path, secrets) if not is_ours), None)
+        foreign = next((file for file, is_ours in sample_files(path, secrets) if not is_ours), None)
         if foreign is not None:
             raise DriveError(
                 f"{path}: holds data of another cluster ({foreign.relative_to(path)} was written with other hash "

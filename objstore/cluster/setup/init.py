@@ -20,7 +20,7 @@ from objstore.cluster.setup import ini_templates, new_rings
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
 from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
 from objstore.runtime.disk.fs import Fs
@@ -169,7 +169,7 @@ def check_written(etc: Path) -> None:
     try:
         load_cluster(etc)
         wrong = ServerSettings.from_pairs({"workers": read_ini(etc / "proxy-server.conf").pairs(DEFAULT)["workers"]})[1]
-        problems = located(wrong, "", "--proxy-workers")
+        problems = with_location(wrong, "", "--proxy-workers")
     except ConfigError as error:
         problems = list(error.problems)
     if problems:

@@ -81,7 +81,7 @@ def shared_of(fields: Fields) -> SharedSecrets:
     )
 
 
-def shared_in(etc: Path, proxy_conf: Path) -> SharedSecrets:
+def read_shared_secrets(etc: Path, proxy_conf: Path) -> SharedSecrets:
     """Reads the secrets that a node passes on to a joining node. Raises OSError or ConfigError."""
     tempauth = {}
     if proxy_conf.exists():

@@ -189,13 +189,13 @@ def encode_cluster_view(facts: ClusterView) -> bytes:
     return json.dumps(facts.to_json()).encode()
 
 
-def aged(facts: ClusterView, seconds: float) -> ClusterView:
+def with_added_age(facts: ClusterView, seconds: float) -> ClusterView:
     """Returns the same view with all ages increased by `seconds`."""
     nodes = (node if node.age_s is None else replace(node, age_s=node.age_s + seconds) for node in facts.nodes)
     return replace(facts, nodes=tuple(nodes), age_s=facts.age_s + seconds)
 
 
-def differing(facts: ClusterView) -> Iterable[tuple[str, str]]:
+def differing_rings(facts: ClusterView) -> Iterable[tuple[str, str]]:
     """Yields (node, ring) for every ring that differs from the coordinator's."""
     return (
         (node.name, ring)

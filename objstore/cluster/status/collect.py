@@ -104,7 +104,7 @@ def gather(
         daemon_facts,
         disks,
         tuple(fact for each in found.values() for fact in each.replication),
-        tuple(copies_left(next(iter(rings.values()), {}), lost, strong_rings(directory))),
+        tuple(available_replica_counts(next(iter(rings.values()), {}), lost, strong_rings(directory))),
         _digests_by_ring({**{node: each.digests for node, each in found.items()}, **elsewhere.digests}),
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
@@ -246,7 +246,7 @@ def _lost(
     }
 
 
-def copies_left(
+def available_replica_counts(
     rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]], strong: Collection[str] = ()
 ) -> Iterator[MissingReplicas]:
     """Yields a count for each ring that has unavailable replicas.

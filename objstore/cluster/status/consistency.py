@@ -41,10 +41,10 @@ def consistency(directory: ClusterDirectory, reasons: Iterable[HealthProblem]) -
         return []
     by_policy = {policy.name: own for policy, own in of_policies}
     unaware = _unsupporting_servers(servers) if STRONG in (chosen, *by_policy.values()) else []
-    return sentences(chosen, by_policy, unaware, reasons)
+    return consistency_lines(chosen, by_policy, unaware, reasons)
 
 
-def sentences(
+def consistency_lines(
     chosen: str, by_policy: Mapping[str, str], unaware: Sequence[Address], reasons: Iterable[HealthProblem]
 ) -> list[str]:
     """Returns the lines to display, beginning with the configured consistency. This function does no I/O.

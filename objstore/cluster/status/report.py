@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, overall_health, reasons
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, health_problems, overall_health
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency
@@ -53,7 +53,7 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
     """
     daemons = daemon_rows(directory)
     facts = gather(directory, supervisor["processes"], daemons)
-    return Status(supervisor, daemons, facts, reasons(facts, time.time()))
+    return Status(supervisor, daemons, facts, health_problems(facts, time.time()))
 
 
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:

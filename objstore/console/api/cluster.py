@@ -12,7 +12,7 @@ from objstore.admin.reports.cluster_report import cluster_report
 from objstore.admin.reports.request_history import STEP, cluster_day
 from objstore.admin.reports.ring_report import ring_status, shares, steps_text
 from objstore.admin.rings import RingAdmin
-from objstore.admin.supervisor import ask_supervisor
+from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.status.report import status_json
 from objstore.cluster.strict_json import BadFields
@@ -57,7 +57,7 @@ def rings(asked: AdminRequest) -> Mapping[str, Any]:
 
 def processes(asked: AdminRequest) -> Mapping[str, Any]:
     """Returns the output of `objstore status DIR --json` for the console's own directory."""
-    return status_json(asked.directory, ask_supervisor(asked.directory, {"do": "status"}))
+    return status_json(asked.directory, request_supervisor(asked.directory, {"do": "status"}))
 
 
 def requests(asked: AdminRequest) -> Mapping[str, Any]:

@@ -12,7 +12,7 @@ from objstore.core.policy import LEGACY_INDEX
 from objstore.core.timestamp import Timestamp
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerBroker, PutResult
-from objstore.dbserver.server import later_headers
+from objstore.dbserver.server import newer_timestamp_headers
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -31,7 +31,7 @@ def put_container(service: ContainerService, request: Request, path: BackendPath
     broker = service.broker(path)
     items = service.metadata_of(request, timestamp)
     result = _put(service, items, path, broker, timestamp, policy_index, default_index)
-    later = later_headers(timestamp, result.info, items)
+    later = newer_timestamp_headers(timestamp, result.info, items)
     headers = {POLICY_INDEX: str(result.info.storage_policy_index), **later}
     if result.is_mismatch:
         return plain(HTTPStatus.CONFLICT, "The container has another storage policy", headers)
@@ -57,7 +57,7 @@ def post(service: ContainerService, request: Request) -> Response:
     if before.is_deleted:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     broker.update_sync_link()
-    return plain(HTTPStatus.NO_CONTENT, headers=later_headers(timestamp, before, items))
+    return plain(HTTPStatus.NO_CONTENT, headers=newer_timestamp_headers(timestamp, before, items))
 
 
 def delete_container(service: ContainerService, request: Request, path: BackendPath) -> Response:
@@ -73,7 +73,9 @@ def delete_container(service: ContainerService, request: Request, path: BackendP
         return plain(HTTPStatus.CONFLICT, "The container is not empty")
     if not (result.is_deleted or is_final(request.header)):
         return plain(
-            HTTPStatus.CONFLICT, "The container has a newer PUT timestamp", later_headers(timestamp, result.info)
+            HTTPStatus.CONFLICT,
+            "The container has a newer PUT timestamp",
+            newer_timestamp_headers(timestamp, result.info),
         )
     broker.update_sync_link()
     response = plain(HTTPStatus.NO_CONTENT if result.existed else HTTPStatus.NOT_FOUND)

@@ -26,7 +26,7 @@ from objstore.wire.container_info import (
     RECORD_POLICY,
     RECORD_TYPE,
     SHARDING_STATE,
-    History,
+    ContainerTimestamps,
     usage,
 )
 
@@ -62,7 +62,7 @@ def get(service: ContainerService, request: Request) -> Response:
         headers = backend_headers(info) | _digest_headers(request, state)
         if not info.is_deleted:
             add_live_headers(headers, state)
-        if shard_range.is_wanted(request.header, state.sharding in (SHARDING, SHARDED)):
+        if shard_range.requests_ranges(request.header, state.sharding in (SHARDING, SHARDED)):
             return shard_ranges(request, broker, state, selection, headers)
         if policy_index is None:
             policy_index = info.storage_policy_index
@@ -88,7 +88,7 @@ def missing(info: ContainerStat | None, more: Mapping[str, str] = {}) -> Respons
 
 def backend_headers(info: ContainerStat) -> dict[str, str]:
     """Returns the headers of every response about a container that exists or has existed."""
-    return History(
+    return ContainerTimestamps(
         _internal(info.created_at),
         _internal(info.put_timestamp),
         _internal(info.delete_timestamp),

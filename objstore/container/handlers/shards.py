@@ -83,7 +83,7 @@ def _selected(request: Request, broker: ContainerBroker, selection: Selection, i
         return [item for item in ranges if item.covers(includes)][:1]
     ranges = [item for item in ranges if item.overlaps(after, before)]
     if fill:
-        ranges = shards.filled(ranges, own, after, before)
+        ranges = shards.with_gap_filled(ranges, own, after, before)
     if selection.reverse and not is_unfiltered:
         ranges.reverse()
     return ranges

@@ -181,7 +181,7 @@ class AccountBroker:
                         DELETED,
                         timestamp.internal,
                         timestamp.internal,
-                        meta.text_of(meta.blanked(meta.parse(before.metadata), timestamp)),
+                        meta.text_of(meta.cleared_for_deletion(meta.parse(before.metadata), timestamp)),
                     ),
                 )
             return before

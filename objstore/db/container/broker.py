@@ -316,13 +316,15 @@ class ContainerBroker:
         def change(connection: sqlite3.Connection) -> DeleteResult:
             before = read_totals(connection)
             existed = not before.is_deleted
-            has_sharded_objects = shards.is_root(before) and shards.hold_objects(connection)
+            has_sharded_objects = shards.is_root(before) and shards.any_shard_has_objects(connection)
             if has_sharded_objects or not (is_retiring_empty and is_empty(connection)):
                 return DeleteResult(before, existed, is_empty=False)
             mark_deleted(connection, before, timestamp)
             if is_final and before.put_timestamp > timestamp.internal:
                 update_metadata(
-                    connection, before, meta.blanked(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE)
+                    connection,
+                    before,
+                    meta.cleared_for_deletion(meta.parse(before.metadata), timestamp, meta.KEPT_AT_DELETE),
                 )
             return DeleteResult(read_info(connection), existed, is_empty=True)
 
@@ -462,7 +464,7 @@ def mark_deleted(connection: sqlite3.Connection, info: ContainerStat, timestamp:
     """Records a deletion. If the container's last PUT is older than the deletion, its metadata is removed too."""
     raise_timestamp(connection, "delete_timestamp", timestamp)
     if info.put_timestamp < timestamp.internal:
-        blank = meta.blanked(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
+        blank = meta.cleared_for_deletion(meta.parse(info.metadata), timestamp, meta.KEPT_AT_DELETE)
         connection.execute(
             "UPDATE container_info SET metadata = ?, status_changed_at = max(status_changed_at, ?)",
             (meta.text_of(blank), timestamp.internal),

@@ -48,7 +48,7 @@ def merge_shard(stored: ShardRange | None, incoming: ShardRange) -> ShardRange:
     return result._replace(reported=max(reported, default=0))
 
 
-def filled(ranges: Sequence[ShardRange], own: ShardRange | None, after: str, before: str) -> list[ShardRange]:
+def with_gap_filled(ranges: Sequence[ShardRange], own: ShardRange | None, after: str, before: str) -> list[ShardRange]:
     """Returns the ordered ranges, followed by the container's own range for any requested names beyond the last one."""
     if own is None:
         return list(ranges)
@@ -124,7 +124,7 @@ def is_finished(connection: sqlite3.Connection) -> bool:
     return bool(read_ranges(connection))
 
 
-def hold_objects(connection: sqlite3.Connection) -> bool:
+def any_shard_has_objects(connection: sqlite3.Connection) -> bool:
     """Returns whether any shard held an object when it last reported."""
     return any(item.object_count > 0 and item.state in IN_USE for item in read_ranges(connection))
 

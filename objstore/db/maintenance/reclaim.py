@@ -21,7 +21,7 @@ from objstore.db import metadata as meta
 from objstore.db.container import shards
 from objstore.db.database import Database
 from objstore.db.location import ACCOUNTS, CONTAINERS
-from objstore.db.sync_points import forget_sync_points, has_idle_sync_points
+from objstore.db.sync_points import has_idle_sync_points, remove_idle_sync_points
 
 PAGE_ROWS = 5000
 """The number of tombstones that one read examines, and so the number that one transaction removes."""
@@ -122,7 +122,7 @@ def _reclaim_more(connection: sqlite3.Connection, datadir: str, cutoffs: Cutoffs
         connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(kept),))
     if datadir == CONTAINERS:
         shards.reclaim(connection, cutoffs.idle)
-    forget_sync_points(connection, cutoffs.idle)
+    remove_idle_sync_points(connection, cutoffs.idle)
 
 
 def _metadata(connection: sqlite3.Connection, datadir: str) -> meta.Metadata:

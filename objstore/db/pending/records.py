@@ -123,7 +123,7 @@ def read(path: str) -> bytes:
         return b""
 
 
-def forget(fs: Fs, path: str, merged: bytes) -> None:
+def remove_merged_records(fs: Fs, path: str, merged: bytes) -> None:
     """Removes the committed records `merged` from the start of the file. The caller holds the lock.
 
     Records that were appended meanwhile have been acknowledged, so they are never rewritten in place.

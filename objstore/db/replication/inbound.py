@@ -83,7 +83,7 @@ def sync_reply(connection: sqlite3.Connection, datadir: str, remote_id: str, db_
     return reply
 
 
-def renew(connection: sqlite3.Connection, datadir: str, device: str) -> None:
+def assign_new_id(connection: sqlite3.Connection, datadir: str, device: str) -> None:
     """Turns a copied file into a replica of its own: it gets a new id, and all of the sender's rows count as merged."""
     stat = _STAT[datadir]
     row = connection.execute(f"SELECT id FROM {stat}").fetchone()
@@ -98,7 +98,9 @@ def renew(connection: sqlite3.Connection, datadir: str, device: str) -> None:
         )
 
 
-def absorb(connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, now: str, after: int) -> None:
+def merge_database_file(
+    connection: sqlite3.Connection, other: sqlite3.Connection, datadir: str, now: str, after: int
+) -> None:
     """Merges another replica's file into this one. `other` is only read, and only its rows above ROWID `after`."""
     theirs = _info(other, datadir)
     points = sync_points(other, INCOMING)
@@ -146,7 +148,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
 
     def prepare() -> bool:
         try:
-            _change_file(fs, arrived, lambda connection: renew(connection, location.datadir, location.device))
+            _change_file(fs, arrived, lambda connection: assign_new_id(connection, location.datadir, location.device))
         except sqlite3.OperationalError:
             if os.path.exists(arrived):
                 raise
@@ -178,7 +180,7 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
 
     def prepare() -> int:
         def change(connection: sqlite3.Connection) -> int:
-            renew(connection, location.datadir, location.device)
+            assign_new_id(connection, location.datadir, location.device)
             return _absorb_rows(connection, other, location.datadir, -1)
 
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
@@ -188,7 +190,9 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
         if location.current() != current or identity_of(current) != identity:
             return False
         with closing(retry_while_busy(lambda: connect(current), time.sleep)) as other:
-            _change_file(fs, arrived, lambda connection: absorb(connection, other, location.datadir, now, after))
+            _change_file(
+                fs, arrived, lambda connection: merge_database_file(connection, other, location.datadir, now, after)
+            )
         fs.rename_durable(arrived, current)
         return True
 

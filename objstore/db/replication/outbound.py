@@ -119,7 +119,7 @@ def has_rows(connection: sqlite3.Connection, datadir: str) -> bool:
     return connection.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
 
 
-def pushed(connection: sqlite3.Connection, remote_id: str) -> int:
+def last_pushed_row_id(connection: sqlite3.Connection, remote_id: str) -> int:
     """Returns the highest ROWID that is known to have been pushed to a replica, or -1."""
     return sync_point(connection, remote_id, OUTGOING)
 

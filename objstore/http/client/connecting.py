@@ -25,10 +25,10 @@ def connected(host: str, port: int, timeout_s: float) -> PlainStream:
 
     The addresses of a name are tried one after another, and timeout_s covers all of them.
     """
-    return connect_and(_no_setup, host, port, timeout_s)
+    return connect_and_begin(_no_setup, host, port, timeout_s)
 
 
-def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
+def connect_and_begin(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
     """Opens a connection and returns the result of `begin`. If `begin` fails, the next address is tried as well."""
     deadline = monotonic() + timeout_s
     try:
@@ -41,7 +41,7 @@ def connect_and(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
 
 
 def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
-    """Works like connect_and() on a list of addresses. If all fail, it raises the last one's ConnectFailed.
+    """Works like connect_and_begin() on a list of addresses. If all fail, it raises the last one's ConnectFailed.
 
     peer: The name of the peer in error messages.
     """

@@ -56,7 +56,7 @@ class ConnectionKeeper(Protocol):
     def park(self, address: Address, stream: PeerStream) -> None: ...
 
 
-class Watched(Protocol):
+class ResponseSource(Protocol):
     """Anything on which a response can arrive."""
 
     @property
@@ -250,7 +250,7 @@ class PeerConnection:
     def watch(self) -> Watch:
         return self._stream.watch
 
-    def wait_for_head(self, deadline_s: float, others: Sequence[Watched] = ()) -> bool:
+    def wait_for_head(self, deadline_s: float, others: Sequence[ResponseSource] = ()) -> bool:
         """Waits for data on this connection or one of the others, after try_read_head() found none on any of them.
 
         Returns False at the deadline, which is a time of green.monotonic.

@@ -10,7 +10,7 @@ import ssl
 from dataclasses import dataclass
 from functools import partial
 
-from objstore.http.client.connecting import connect_and, connected
+from objstore.http.client.connecting import connect_and_begin, connected
 from objstore.http.client.errors import ConnectFailed, ConnectTimedOut
 from objstore.http.protocol.head import RESPONSE_LIMITS, HeadError, HeadScanner, head_bytes, parse_response
 from objstore.http.status import HTTPStatus
@@ -19,7 +19,7 @@ from objstore.http.transport.tls import TlsStream
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.runtime.net.listen import format_address
 
-__all__ = ["Route", "secured"]
+__all__ = ["Route", "start_tls"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class Route:
         to = self.proxy or (host, port)
         if self.tls is None:
             return connected(*to, timeout_s)
-        return connect_and(partial(self._session, self.tls, host, port), *to, timeout_s)
+        return connect_and_begin(partial(self._session, self.tls, host, port), *to, timeout_s)
 
     def _session(self, tls: ssl.SSLContext, host: str, port: int, plain: PlainStream, deadline: float) -> PeerStream:
         peer = format_address((host, port))
@@ -47,7 +47,7 @@ class Route:
         try:
             if self.proxy is not None:
                 _tunnel(plain, peer, format_address(self.proxy), deadline)
-            return secured(plain, tls, host, deadline)
+            return start_tls(plain, tls, host, deadline)
         except TimedOut:
             plain.close()
             raise ConnectTimedOut(f"{peer}: no TLS session within {timeout_s:.2g} s") from None
@@ -62,7 +62,7 @@ class Route:
             raise
 
 
-def secured(plain: PlainStream, context: ssl.SSLContext, host: str, deadline: float) -> TlsStream:
+def start_tls(plain: PlainStream, context: ssl.SSLContext, host: str, deadline: float) -> TlsStream:
     """Starts TLS on a connection to the server named host. After a failure, the caller must close the connection.
 
     Raises ConnectFailed with the reason, or TimedOut.

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from objstore.http.client.connection import Address, PeerConnection, Watched
+from objstore.http.client.connection import Address, PeerConnection, ResponseSource
 from objstore.http.client.errors import BadResponse, PeerBroken, PeerError
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineScanner
@@ -207,7 +207,7 @@ class TimesCall:
             raise BadResponse(str(error)) from None
         return ResponseHead(status, "", headers, 0, False, True)
 
-    def wait_for_head(self, deadline_s: float, others: Sequence[Watched] = ()) -> bool:
+    def wait_for_head(self, deadline_s: float, others: Sequence[ResponseSource] = ()) -> bool:
         return wait_any_readable([self.watch, *[other.watch for other in others]], deadline_s)
 
     def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:

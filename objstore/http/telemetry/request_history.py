@@ -154,7 +154,7 @@ def read(path: Path, now_s: float, step: int = 1) -> list[HistoryInterval]:
     return [_span(by_minute, start, step) for start in _starts(now_s, step)]
 
 
-def together(days: Iterable[Iterable[HistoryInterval]], now_s: float, step: int) -> list[HistoryInterval]:
+def merge_histories(days: Iterable[Iterable[HistoryInterval]], now_s: float, step: int) -> list[HistoryInterval]:
     """Merges the histories of several servers into intervals of `step` minutes. The result is empty if all are."""
     servers = [_by_start(day, step) for day in days]
     if not any(servers):

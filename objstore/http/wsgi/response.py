@@ -63,7 +63,7 @@ def plain(status: int, text: str = "", headers: Mapping[str, str] | None = None)
     return Response(status, {"content-type": HTML, **(headers or {})})
 
 
-def explained(status: int, error: DomainError, content_type: str = "text/plain") -> Response:
+def response_for_error(status: int, error: DomainError, content_type: str = "text/plain") -> Response:
     """Returns the response whose cause is this error, and whose body is the error's message."""
     try:
         body = str(error).encode("utf-8", "surrogateescape")  # The message may quote bytes of the request.
@@ -74,7 +74,7 @@ def explained(status: int, error: DomainError, content_type: str = "text/plain")
 
 def bad_request(why: str) -> Response:
     """Returns a 400 in plain text, whose reason also reaches S3 clients."""
-    return explained(HTTPStatus.BAD_REQUEST, BadRequest(why))
+    return response_for_error(HTTPStatus.BAD_REQUEST, BadRequest(why))
 
 
 _EXPLAINED_STATUSES = frozenset(

@@ -22,7 +22,7 @@ from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import KEYRING, Environ, StartResponse, WSGIApp, client_path_of
-from objstore.http.wsgi.response import explained, page
+from objstore.http.wsgi.response import page, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.encryption.body import EncryptingBody
 from objstore.middleware.encryption.conditions import is_conditional, range_tag, with_macs, without_range
@@ -70,7 +70,7 @@ class Encryption:
                 try:
                     environ = with_macs(environ, list(keyring.object_keys(path)))
                 except BadRequest as error:
-                    return explained(HTTPStatus.BAD_REQUEST, error)(environ, start_response)
+                    return response_for_error(HTTPStatus.BAD_REQUEST, error)(environ, start_response)
         return self._app(environ, start_response)
 
     # Writing
@@ -84,7 +84,7 @@ class Encryption:
             if is_conditional(environ):
                 inner = with_macs(inner, list(keyring.object_keys(path)))
         except BadRequest as error:
-            return explained(HTTPStatus.BAD_REQUEST, error)(environ, start_response)
+            return response_for_error(HTTPStatus.BAD_REQUEST, error)(environ, start_response)
         body = encrypt_body(inner, keys) if environ["REQUEST_METHOD"] == "PUT" else None
         start = start_response if body is None else _with_plain_etag(start_response, body)
         response: Iterable[bytes] = self._app(inner, start)
@@ -103,7 +103,7 @@ class Encryption:
             try:
                 request = with_macs(environ, list(keyring.object_keys(path)))
             except BadRequest as error:
-                return explained(HTTPStatus.BAD_REQUEST, error)(environ, start_response)
+                return response_for_error(HTTPStatus.BAD_REQUEST, error)(environ, start_response)
         response = call(self._app, request)
         try:
             headers, body = self._decrypt(response, keyring, path)

@@ -21,10 +21,10 @@ from objstore.middleware.encryption.ttlv import (
     TtlvItem,
     enumeration,
     integer,
+    item_size,
     parse,
     structure,
     text,
-    whole_size,
 )
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut
@@ -92,7 +92,7 @@ class KmipServer:
         try:
             stream.send(message, self.timeout_s)
             head = _receive(stream, HEAD_BYTES, self.timeout_s)
-            size = whole_size(head)
+            size = item_size(head)
             if size > MESSAGE_BYTES_MAX:
                 raise InvalidTtlv(f"the response has {size} bytes; the limit is {MESSAGE_BYTES_MAX}")
             return parse(head + _receive(stream, size - HEAD_BYTES, self.timeout_s))

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from objstore.config.boot import PASTE_KEYS, settings_for
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, choice, setting, text
 from objstore.middleware.encryption.keyring import VERSIONS, WRITTEN_VERSION
@@ -77,7 +77,7 @@ def keymaster_settings(
         raise ConfigError([ConfigProblem(path, section, "", "", f"a section [{section}]")])
     found, problems = settings_class.from_pairs(ini.pairs(section), ignore=PASTE_KEYS)
     if problems:
-        raise ConfigError(located(problems, path, section))
+        raise ConfigError(with_location(problems, path, section))
     return found, path
 
 

@@ -41,7 +41,7 @@ def _item(tag: int, kind: int, value: bytes) -> bytes:
     return head + value + bytes(-len(value) % 8)
 
 
-def whole_size(head: bytes) -> int:
+def item_size(head: bytes) -> int:
     """Returns the total size of the item that starts with these HEAD_BYTES."""
     length = int.from_bytes(head[4:8], "big")
     return HEAD_BYTES + length + -length % 8
@@ -108,7 +108,7 @@ def _items(data: bytes) -> Iterator[TtlvItem]:
         head = data[position : position + HEAD_BYTES]
         if len(head) < HEAD_BYTES:
             raise InvalidTtlv("the header of an item is truncated")
-        size = whole_size(head)
+        size = item_size(head)
         length = int.from_bytes(head[4:8], "big")
         if position + size > len(data):
             raise InvalidTtlv("an item is longer than its enclosing structure or message")

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.errors import ConfigError, ConfigProblem, located
+from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import read_ini
 from objstore.config.settings import Settings, decimal, reads, setting, text
 from objstore.http.status import TOO_MANY_BACKEND_REQUESTS
@@ -181,7 +181,7 @@ def load_rates(own: Mapping[str, str], file: Path) -> BackendRatelimitSettings:
         pairs |= ini.own_pairs(SECTION)
     settings, problems = BackendRatelimitSettings.from_pairs(pairs)
     if problems:
-        raise ConfigError(located(problems, str(file), SECTION))
+        raise ConfigError(with_location(problems, str(file), SECTION))
     return settings
 
 

@@ -22,7 +22,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import HTML, Response, explained, page
+from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.middleware.limits.quota_body import limit_body_to_quota
 from objstore.middleware.limits.quota_usage import freed_by_upload, remaining_quota
 
@@ -82,7 +82,7 @@ def upload_refusal(app: WSGIApp, environ: Environ, container: ContainerInfo, roo
 def over_quota(request: Request, acl: str | None, reason: QuotaExceeded | str = EXCEEDED) -> Response:
     """Returns a 413 if the client may write here. Other clients get a denial that reveals nothing about quotas."""
     error = QuotaExceeded(0, reason) if isinstance(reason, str) else reason
-    return denial(request, acl) or explained(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, HTML)
+    return denial(request, acl) or response_for_error(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, HTML)
 
 
 @reads(ContainerQuotasSettings)

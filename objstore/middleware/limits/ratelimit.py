@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from objstore.config.boot import settings_for
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.config.settings import SettingProblem, Settings, decimal, names, number, reads, setting
 from objstore.core.names import ClientPath
 from objstore.core.rates import RateTable, wait_ms
@@ -211,7 +211,7 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     settings = settings_for(RatelimitSettings, global_conf, local_conf)
     problems = list(settings.problems())
     if problems:
-        raise ConfigError(located(problems, global_conf.get("__file__", "configuration"), "ratelimit"))
+        raise ConfigError(with_location(problems, global_conf.get("__file__", "configuration"), "ratelimit"))
     capabilities.register(
         "ratelimit",
         account_ratelimit=settings.account_ratelimit,

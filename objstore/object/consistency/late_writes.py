@@ -29,7 +29,7 @@ from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire import update_targets
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.container_update import ContainerUpdate, listed
+from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.object_read import CHANGED
 from objstore.wire.update_targets import AGAIN, LISTED
 
@@ -123,7 +123,7 @@ def _row(path: BackendPath, policy_index: int, stored: StoredObject | Absent) ->
     if isinstance(stored, Absent):
         assert stored.timestamp is not None
         return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)
-    size, content_type, etag = listed(stored.size, stored.headers)
+    size, content_type, etag = listing_values(stored.size, stored.headers)
     if stored.content_type_timestamp > stored.data_timestamp:
         content_type = stored.headers.get(CONTENT_TYPE, "")
     return ContainerUpdate(

@@ -28,7 +28,7 @@ from objstore.wire.collect import (
     HERE,
     REQUEST_BYTES,
     CollectItem,
-    here,
+    encode_presence,
     is_plain,
     parse_request,
     total_bytes,
@@ -111,7 +111,7 @@ def _one_by_one(device: str, found: Found, context: ObjectContext, quarantine: Q
 
 
 def _headers(are_here: list[bool], length: int) -> dict[str, str]:
-    return {"content-type": "application/octet-stream", "content-length": str(length), HERE: here(are_here)}
+    return {"content-type": "application/octet-stream", "content-length": str(length), HERE: encode_presence(are_here)}
 
 
 def _close(found: Found) -> None:

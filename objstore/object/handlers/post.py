@@ -29,9 +29,9 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, Absent, StoredObject
 from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.container_update import ContainerUpdate, listed
+from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.object_change import TYPE, is_replicated, next_part_power
-from objstore.wire.object_read import WRITTEN, absence, opens_expired
+from objstore.wire.object_read import WRITTEN, not_found_headers, opens_expired
 
 _SYSMETA = "x-object-sysmeta-"
 _S3_PREFIX = "x-object-transient-sysmeta-s3-"
@@ -57,9 +57,9 @@ class PostHandler:
         sync_headers, stored = self._context.stat(address)
         own = sync_headers | primaries
         if isinstance(stored, Absent):
-            return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
+            return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp) | own)
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
-            return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp) | own)
+            return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp) | own)
         content_type, typed_at = _content_type(request, stored, timestamp)
         replicas = container_replicas(request, path)
         if stored.timestamp >= timestamp and typed_at <= stored.content_type_timestamp:
@@ -123,7 +123,7 @@ class PostHandler:
             queued = self._expiries.changed(
                 request, path, address, stored.data_timestamp, stored.size, delete_at_s, stored.delete_at_s
             )
-        size, _, etag = listed(stored.size, stored.headers)
+        size, _, etag = listing_values(stored.size, stored.headers)
         row = ContainerUpdate(
             "PUT", *path.of_object, address.policy_index, stored.data_timestamp,
             size, content_type, etag, typed_at, max(timestamp, stored.timestamp), cause_of(request),

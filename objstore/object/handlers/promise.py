@@ -15,7 +15,13 @@ from objstore.object.handlers.times import times_response
 from objstore.runtime import green
 from objstore.storage.address import ObjectAddress
 from objstore.storage.promises import HELD_S
-from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder, is_abort, seen_in, unresolved_headers
+from objstore.wire.consistency.promise import (
+    UnresolvedPromise,
+    WriteOrder,
+    is_abort,
+    observed_timestamps,
+    unresolved_headers,
+)
 from objstore.wire.consistency.times import PRIMARIES, TO, devices_in
 
 T = TypeVar("T")
@@ -56,7 +62,11 @@ class PromiseHandler:
             context.threads.run_short(address.device, context.engine(address).withdraw, address, timestamp)
         else:
             context.threads.run_short(
-                address.device, context.engine(address).promise, address, timestamp, *seen_in(request.header)
+                address.device,
+                context.engine(address).promise,
+                address,
+                timestamp,
+                *observed_timestamps(request.header),
             )
             own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
         return Response(HTTPStatus.NO_CONTENT, own)

@@ -40,14 +40,14 @@ from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.container_update import ContainerUpdate, listed
+from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
     CRC_FOOTER,
     TIMESTAMP_FOOTER,
     FooterChecksumMismatch,
     FramedBody,
-    Offers,
+    UploadCapabilities,
     framing_of,
     object_length,
 )
@@ -202,7 +202,7 @@ class PutHandler:
         queued = self._expiries.changed(
             request, path, upload.address, upload.timestamp, size, upload.delete_at_s, old_delete_at_s, footers
         )
-        row_values = listed(size, headers, lambda name: footers.get(name, request.header(name)))
+        row_values = listing_values(size, headers, lambda name: footers.get(name, request.header(name)))
         device, policy_index = upload.address.device, upload.address.policy_index
         row = ContainerUpdate(
             "PUT", *path.of_object, policy_index, upload.timestamp, *row_values, cause=cause_of(request)
@@ -246,7 +246,9 @@ class _Body:
             self.intake.copy(self._request.body)
             return self._check({})
         is_ours = framing.has_crc
-        offers = Offers(commit=framing.has_commit, footers=True, crc=is_ours, targets=is_ours, dates=is_ours)
+        offers = UploadCapabilities(
+            commit=framing.has_commit, footers=True, crc=is_ours, targets=is_ours, dates=is_ours
+        )
         early = [*self._interim_headers.items()] if is_ours else []
         self._request.body.continue_with([*offers.headers(), *early])
         source = FramedBody(self._request.body, framing)

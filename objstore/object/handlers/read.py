@@ -24,13 +24,13 @@ from objstore.object.response_body import (
     MultipartBody,
     SpanBody,
     VerifiedBody,
-    check_whole,
     verified_bytes,
+    verify_body,
 )
 from objstore.peers.local.objects import object_headers
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
-from objstore.wire.object_read import absence, compared_etag, is_sent_whole, opens_expired
+from objstore.wire.object_read import compared_etag, ignores_range, not_found_headers, opens_expired
 
 
 class ReadHandler:
@@ -54,7 +54,7 @@ class ReadHandler:
         sync_headers = self._context.vote(address)
         stored = self._context.engine(address).open(address)
         if isinstance(stored, Absent):
-            return sync_headers, plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
+            return sync_headers, plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp))
         try:
             response = self._respond(request, stored)
         except BaseException:
@@ -66,7 +66,7 @@ class ReadHandler:
 
     def _respond(self, request: Request, stored: StoredObject) -> Response:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
-            return plain(HTTPStatus.NOT_FOUND, headers=absence(stored.timestamp))
+            return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp))
         headers = object_headers(stored)
         etag = compared_etag(request.header, stored.headers, stored.etag)
         modified_s = stored.timestamp.ceil_seconds
@@ -92,7 +92,7 @@ class ReadHandler:
         specs = ranges.parse(request.header("range"))
         if specs is None or not range_applies(request.header("if-range"), etag, modified_s):
             return None
-        if is_sent_whole(request.header, stored.headers):
+        if ignores_range(request.header, stored.headers):
             return None
         return ranges.resolve(specs, stored.size)
 
@@ -102,7 +102,7 @@ class ReadHandler:
             return Response(HTTPStatus.OK, headers)
         checker = body_checker(self._context, stored)
         if TINY_BYTES < stored.size <= SMALL_BYTES and stored.body.fd is not None:
-            check_whole(stored, checker, self._context.threads, self._quarantine)
+            verify_body(stored, checker, self._context.threads, self._quarantine)
             return Response(HTTPStatus.OK, headers, SpanBody(stored, ByteSpan(0, stored.size), self._context.threads))
         if stored.size <= SMALL_BYTES:
             return Response(
@@ -121,7 +121,7 @@ class ReadHandler:
             body = b"<html><h1>Requested Range Not Satisfiable</h1></html>"
             return Response(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, headers, body)
         if stored.size <= SMALL_BYTES:
-            check_whole(stored, BodyChecker(stored, may_use_md5=False), self._context.threads, self._quarantine)
+            verify_body(stored, BodyChecker(stored, may_use_md5=False), self._context.threads, self._quarantine)
         if len(spans) == 1:
             span = spans[0]
             headers["content-range"] = span.content_range(stored.size)

@@ -41,7 +41,7 @@ class ReplicateHandler:
         headers = {"content-type": HTML}
         value: dict[str, str] | None
         if path.account is None:
-            if change_tokens.is_wanted(request.header) and is_partition(path.partition):
+            if change_tokens.is_token_requested(request.header) and is_partition(path.partition):
                 # Read the token first, so that the next token check reveals any change made during this request.
                 (stamp,) = self._stamps(path.device, policy_index, (int(path.partition),))
                 headers[change_tokens.CHANGE_TOKEN] = stamp.hex()

@@ -177,7 +177,7 @@ class SsyncHandler:
         partition = self._partition(session)
         hashes = [offer.hash_hex for offer in offers]
         found = self.context.threads.read(session.device, partition.live_sets, hashes)
-        wanted = [wanted_of(offer, live) for offer, live in zip(offers, found, strict=True)]
+        wanted = [needed_parts(offer, live) for offer, live in zip(offers, found, strict=True)]
         if session.purpose.is_confirming:
             stored = [hash_hex for hash_hex, want in zip(hashes, wanted, strict=True) if want is None]
             intact = self.context.threads.run(session.device, partition.confirm, stored)
@@ -248,7 +248,7 @@ class SsyncHandler:
         return self.context.placement.fits(session.policy_index, session.partition, hash_hex)
 
 
-def wanted_of(offer: Offer, live: LiveSet) -> WantedParts | None:
+def needed_parts(offer: Offer, live: LiveSet) -> WantedParts | None:
     """Returns the parts of an offer that a receiver with these files needs, or None if its files are at least as
     new."""
     here = times_of(live)

@@ -85,7 +85,7 @@ class DarkData:
             return KEEP
         account, container, obj = seen.address.name.split("/", 3)[1:]
         replies = self._ask(account, container, obj, seen.address.policy_index)
-        is_dark, why = verdict(replies, obj, seen.address.policy_index)
+        is_dark, why = classify_object(replies, obj, seen.address.policy_index)
         if is_dark and self._threads.read(
             seen.address.device, _is_row_waiting, self._context.devices_root, seen.address
         ):
@@ -119,7 +119,7 @@ class DarkData:
         return self._context.clock.now().internal
 
 
-def verdict(replies: Sequence[Reply | NodeFailure], obj: str, policy_index: int) -> tuple[bool, str]:
+def classify_object(replies: Sequence[Reply | NodeFailure], obj: str, policy_index: int) -> tuple[bool, str]:
     """Returns whether the object is dark, and the reason if that cannot be determined. Pure.
 
     replies: Listings with the object's name as the prefix and a limit of 1. If the object has a row, that row is the

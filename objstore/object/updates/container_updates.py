@@ -23,7 +23,7 @@ from objstore.runtime.green import spawn
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.store import Outbox
 from objstore.wire import update_targets
-from objstore.wire.container_update import UNSHARDED, Cause, ContainerUpdate
+from objstore.wire.container_update import UNSHARDED, ContainerUpdate, OriginatingRequest
 from objstore.wire.header_values import Header
 from objstore.wire.update_targets import SHARDING_STATE, UpdateTarget
 
@@ -133,10 +133,10 @@ class ContainerUpdates:
         self._threads.run(device, self._outbox.defer, device, policy_index, digest, row.changed_at, update)
 
 
-def cause_of(request: Request) -> Cause:
+def cause_of(request: Request) -> OriginatingRequest:
     """Returns the transaction ID and referer for the rows of this request."""
     referer = f"{request.method} http://{request.header('host') or ''}{quoted(text_of(request.path))}"
-    return Cause(request.header("x-trans-id") or "-", referer)
+    return OriginatingRequest(request.header("x-trans-id") or "-", referer)
 
 
 def container_replicas(

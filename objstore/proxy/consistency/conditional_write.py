@@ -37,7 +37,7 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import after
+from objstore.proxy.write.timestamps import jittered_timestamp_after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.consistency.promise import WriteOrder
@@ -154,7 +154,9 @@ class ConditionalWrite:
             self._has_read = False
             if fixed is not None and fixed <= self._seen.touched:
                 return WriteAttempt(fixed) if self._needs_no_promise(fixed) else failure(HTTPStatus.CONFLICT)
-            stamp = fixed or after(max(self._seen.touched, self._promises.unsettled), self._services.clock.now())
+            stamp = fixed or jittered_timestamp_after(
+                max(self._seen.touched, self._promises.unsettled), self._services.clock.now()
+            )
             outcome = self._promises.ask(stamp, self._seen)
             if outcome is PromiseOutcome.GIVEN:
                 if self._rules_out_others(stamp):

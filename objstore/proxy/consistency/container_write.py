@@ -16,7 +16,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.update_targets import Headers, Servers, assign_targets, same_for_all, target_headers
+from objstore.proxy.write.update_targets import Headers, Servers, assign_targets, plan_without_targets, target_headers
 from objstore.wire.container_change import FINAL
 from objstore.wire.update_targets import ACCOUNT, targets_of
 
@@ -63,7 +63,7 @@ class ContainerWrites:
                 ]
                 return [BackendRequest(method, place.path, [*common, *each]) for each in update_headers]
 
-            plan = telling if updates_account else same_for_all(BackendRequest(method, place.path, common))
+            plan = telling if updates_account else plan_without_targets(BackendRequest(method, place.path, common))
             return services.write(place, plan, use_replication=replicated)
 
         with ExitStack() as changing:
@@ -94,6 +94,6 @@ class ContainerWrites:
         headers = [("Host", "localhost"), *((title(name), value) for name, value in row.headers().items())]
         headers += [*trace_headers(environ), ("Content-Length", "0")]
         report = BackendRequest("PUT", owner.path + quoted(f"/{container}"), headers)
-        stored = services.write(owner, same_for_all(report), use_replication=uses_replication(environ)).stored
+        stored = services.write(owner, plan_without_targets(report), use_replication=uses_replication(environ)).stored
         primaries = [node for node in stored.values() if node.index is not None]
         return is_majority(services, owner, targets_of(primaries, owner.partition))

@@ -23,7 +23,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import after, timestamp_of, write_with_retries
+from objstore.proxy.write.timestamps import jittered_timestamp_after, timestamp_of, write_with_retries
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import LATEST, TIMES, timestamp_in
@@ -53,7 +53,7 @@ def choose_timestamp(services: Services, request: Request, place: RingLocation) 
     if responses is None:
         return None
     latest = max(responses.latest, default=ZERO)
-    return DatabaseTimestamp(after(latest, services.clock.now()), is_final=not responses.has_unknown)
+    return DatabaseTimestamp(jittered_timestamp_after(latest, services.clock.now()), is_final=not responses.has_unknown)
 
 
 class _Responses(NamedTuple):

@@ -10,7 +10,7 @@ from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.status import HTTPStatus, is_success
-from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
@@ -61,7 +61,7 @@ class PromiseRound:
         statuses: list[int] = []
         self.given, self.unsettled, in_sync = [], ZERO, InSyncReplicas(slots)
         while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
-            completed = wait_for_some(pending, deadline_s)
+            completed = wait_for_completed(pending, deadline_s)
             if not completed:
                 break
             for exchange in completed:
@@ -95,7 +95,7 @@ class PromiseRound:
         expire."""
         pending = self._start(nodes, release_headers(stamp))
         deadline_s = green.monotonic() + self._place.settings.post_quorum_timeout
-        while pending and (completed := wait_for_some(pending, deadline_s)):
+        while pending and (completed := wait_for_completed(pending, deadline_s)):
             for exchange in completed:
                 pending.remove(exchange)
                 self._status_of(exchange)

@@ -15,13 +15,22 @@ from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import WriteReply
 from objstore.proxy.write.update_targets import Headers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
-from objstore.wire.update_targets import AGAIN, CONTAINER, LISTED, UpdateTarget, decode, encode, taken_of, targets_of
+from objstore.wire.update_targets import (
+    AGAIN,
+    CONTAINER,
+    LISTED,
+    UpdateTarget,
+    acknowledged_targets,
+    decode,
+    encode,
+    targets_of,
+)
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
 """The pause before each attempt to resend the write."""
@@ -57,7 +66,7 @@ def targets_with_row(kind: str, requests: Sequence[BackendRequest], replies: Ite
         request = requests[reply.slot] if reply.slot < len(requests) else None
         if request is not None and is_done(request.method, reply.status):
             named = decode(kind, {name.lower(): value for name, value in request.headers}.get)
-            taken.update(taken_of(named, reply.headers))
+            taken.update(acknowledged_targets(named, reply.headers))
     return taken
 
 
@@ -88,7 +97,7 @@ def resend_row(
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
             exchange = services.caller.start(node, again, use_replication=use_replication)
             deadline_s = green.monotonic() + place.settings.node_timeout
-            if exchange.failure is None and not wait_for_some([exchange], deadline_s):
+            if exchange.failure is None and not wait_for_completed([exchange], deadline_s):
                 exchange.fail(PeerTimedOut(f"no response to {method}"))
             taken = _targets_reached(services, exchange, targets)
             if taken is not None:
@@ -126,4 +135,4 @@ def _targets_reached(
         services.faults.refused(exchange.node, head.status)
         return None
     is_known = is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
-    return taken_of(targets, head.headers) if is_known else None
+    return acknowledged_targets(targets, head.headers) if is_known else None

@@ -14,7 +14,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.services import Services
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.container_update import ContainerUpdate, update_request
 
@@ -64,4 +64,6 @@ class DeferredDeletions:
             ("Content-Length", str(len(body))),
             *trace_headers(environ),
         ]
-        return self._services.write(place, same_for_all(BackendRequest(method, place.path + rest, lines, body))).status
+        return self._services.write(
+            place, plan_without_targets(BackendRequest(method, place.path + rest, lines, body))
+        ).status

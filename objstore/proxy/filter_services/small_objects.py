@@ -21,7 +21,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, SmallObject
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import child_environ
-from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.filter_services.streamed_bodies import MultiBodyResponse, StreamedBody
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.info_cache import InfoCache
@@ -45,7 +45,7 @@ Body = memoryview | StreamedBody
 Found = list[Body | None]
 
 
-def reads_plainly(filters: Sequence[str]) -> bool:
+def can_bypass_filters(filters: Sequence[str]) -> bool:
     """Returns whether no filter between those that join segments and the proxy can change what is read.
 
     filters: The entry points, in pipeline order.
@@ -155,7 +155,7 @@ class Collector:
         waiting = list(batches)
         deadline_s = green.monotonic() + max((self._timeout_s(batch.place) for batch in batches.values()), default=0.0)
         while waiting:
-            completed = wait_for_some(waiting, deadline_s)
+            completed = wait_for_completed(waiting, deadline_s)
             if not completed:
                 for exchange in waiting:
                     self._services.faults.silent(exchange.node)
@@ -201,7 +201,7 @@ class Collector:
         if length is None:
             raise BadResponse(f"the response to {wire.METHOD} has no Content-Length")
         try:
-            are_here = wire.are_here(head.headers.get(wire.HERE, ""), length, wanted)
+            are_here = wire.parse_presence(head.headers.get(wire.HERE, ""), length, wanted)
         except ValueError as error:
             raise BadResponse(str(error)) from None
         stall_s = batch.place.settings.recoverable_node_timeout

@@ -19,7 +19,7 @@ from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavaila
 from objstore.authz.bucket_access import BLOCK, IGNORE_PUBLIC_ACLS, RESTRICT_PUBLIC_BUCKETS
 from objstore.authz.check import denial, is_owner
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
-from objstore.authz.reasons import NO_LOGIN, NO_RULE, PUBLIC_ACCESS_BLOCK, AccessReason, explained
+from objstore.authz.reasons import NO_LOGIN, NO_RULE, PUBLIC_ACCESS_BLOCK, AccessReason, describe_reason
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, wsgi_of
@@ -151,4 +151,10 @@ def _right(
         if judged(replace(info, sysmeta=others))[0]:
             reason = (PUBLIC_ACCESS_BLOCK, [each for each in blocks.split(",") if each in _BLOCKS])
     kind, names = reason
-    return {"right": right, "is_allowed": is_allowed, "rule": kind, "names": sorted(names), "text": explained(reason)}
+    return {
+        "right": right,
+        "is_allowed": is_allowed,
+        "rule": kind,
+        "names": sorted(names),
+        "text": describe_reason(reason),
+    }

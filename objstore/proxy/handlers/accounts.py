@@ -21,7 +21,7 @@ from objstore.proxy.responses import failure, write_response
 from objstore.proxy.routing import METHODS
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.wire import account_info
 
 _SYSMETA = "x-account-sysmeta-"
@@ -94,7 +94,7 @@ class AccountHandlers:
         headers += [*self._services.lessee_headers, ("Content-Length", "0")]
         request = BackendRequest("PUT", place.path, headers)
         with self._infos.changing(account):
-            write = self._services.write(place, same_for_all(request))
+            write = self._services.write(place, plan_without_targets(request))
         self._infos.await_leases(write)
         return write.quorum.has_success
 
@@ -114,7 +114,9 @@ class AccountHandlers:
         def write(timestamp: Timestamp) -> ReplicatedWrite:
             common = [("Host", "localhost"), ("X-Timestamp", timestamp.internal)]
             backend = BackendRequest(request.method, place.path, [*common, *headers])
-            return self._services.write(place, same_for_all(backend), use_replication=uses_replication(request.environ))
+            return self._services.write(
+                place, plan_without_targets(backend), use_replication=uses_replication(request.environ)
+            )
 
         chosen = choose_timestamp(self._services, request, place)
         if chosen is None:

@@ -107,7 +107,7 @@ class ContainerCorsRules:
         return "*" if "*" in self.origins else origin
 
 
-def open_to_all(origin: str, headers: dict[str, str]) -> None:
+def allow_all_origins(origin: str, headers: dict[str, str]) -> None:
     """Allows every origin, as /info does."""
     headers["access-control-allow-origin"] = origin
     headers["access-control-expose-headers"] = "x-trans-id"

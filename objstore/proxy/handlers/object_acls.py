@@ -19,7 +19,7 @@ from objstore.proxy.headers import trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.update_targets import plan_without_targets
 
 _ACL_KEY = environ_key(OBJECT_ACL)
 _MARK = title(f"x-container-sysmeta-{OBJECT_ACLS}")
@@ -50,6 +50,6 @@ def mark_container(
         ("Content-Length", "0"),
     ]
     with infos.changing(account, container):
-        write = services.write(place, same_for_all(BackendRequest("POST", place.path, headers)))
+        write = services.write(place, plan_without_targets(BackendRequest("POST", place.path, headers)))
     infos.await_leases(write)
     return None if is_success(write.status) else failure(HTTPStatus.SERVICE_UNAVAILABLE)

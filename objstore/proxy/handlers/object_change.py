@@ -31,14 +31,20 @@ from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.shards.routing import ShardRouter, shard_of
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.timestamps import ATTEMPTS, done_by, is_done_by_quorum, retry_timestamp, write_with_retries
+from objstore.proxy.write.timestamps import (
+    ATTEMPTS,
+    applied_responses,
+    is_done_by_quorum,
+    retry_timestamp,
+    write_with_retries,
+)
 from objstore.proxy.write.update_targets import (
     Headers,
     RequestPlan,
     Servers,
     assign_targets,
     assign_targets_backwards,
-    serving,
+    slots_with_server,
     target_headers,
 )
 from objstore.ring.model import ReplicaLocation, Ring
@@ -127,7 +133,7 @@ class ObjectChanges:
         done = [reply for reply in written.replies if is_done(method, reply.status)]
         if not (done or unanswered):
             return True
-        holders = {reply.device for reply in done_by(written, method)}
+        holders = {reply.device for reply in applied_responses(written, method)}
         holders |= {reply.device for reply in written.shared_slot_replies if is_done(method, reply.status)}
         holders |= {node.id for node in unanswered if node.index is not None}
         handoffs = {reply.device for reply in done if not reply.is_primary}
@@ -222,7 +228,7 @@ class ObjectChanges:
         is_set = _CLEANS in [name for name, _ in common]
 
         def requests(servers: Servers) -> list[BackendRequest]:
-            cleaners = serving(servers)[: max(_QUEUE_CLEANERS, quorum_size(len(servers)))]
+            cleaners = slots_with_server(servers)[: max(_QUEUE_CLEANERS, quorum_size(len(servers)))]
             found = [
                 [*common, *row] if is_set else [*common, *row, (_CLEANS, "t" if slot in cleaners else "f")]
                 for slot, row in enumerate(_row_headers(rows.ring, rows.partition, tuple(servers), replicated))

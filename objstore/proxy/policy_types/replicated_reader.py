@@ -12,7 +12,7 @@ from itertools import filterfalse
 from objstore.consistency.quorum import majority
 from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.read.first_response import FirstResponseRead
 from objstore.proxy.read.object_body import Extent, ObjectBody
@@ -164,7 +164,7 @@ class _Resumer:
         for node in self._others():
             exchange = self._services.caller.start(node, request, use_replication=self._replicated)
             deadline_s = green.monotonic() + self._place.settings.node_timeout
-            if exchange.failure is None and not wait_for_some([exchange], deadline_s):
+            if exchange.failure is None and not wait_for_completed([exchange], deadline_s):
                 exchange.discard()
                 continue
             head = exchange.head
@@ -191,7 +191,7 @@ class _Resumer:
         headers = [item for item in self._request.headers if item[0].lower() not in _CONDITIONS]
         request = BackendRequest("HEAD", self._request.path, headers)
         exchange = self._services.caller.start(node, request, use_replication=self._replicated)
-        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + _CONFIRM_TIMEOUT_S):
+        if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + _CONFIRM_TIMEOUT_S):
             exchange.discard()
             return True
         head = exchange.head

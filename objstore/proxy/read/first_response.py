@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from objstore.http.client.api import PeerTimedOut
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import ReadCandidates, Timings
 from objstore.proxy.read.plan import ReadPlan, ReplicaResponse
@@ -85,7 +85,7 @@ class FirstResponseRead:
                 if not self._active:
                     has_more = self._query_next(nodes)
                     continue
-                completed = wait_for_some(self._active, self._deadline_s(has_more))
+                completed = wait_for_completed(self._active, self._deadline_s(has_more))
                 for exchange in completed:
                     self._active.remove(exchange)
                     self._record(exchange, is_alone=len(completed) == 1 and not self._active)

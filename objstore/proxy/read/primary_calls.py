@@ -17,7 +17,7 @@ from objstore.consistency.joint_quorum import replica_slots_of
 from objstore.core.http.headers import title
 from objstore.http.client.api import PeerTimedOut, ResponseHead
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import Timings
 from objstore.proxy.read.first_response import ReadTimeouts
@@ -110,7 +110,7 @@ class PrimaryCalls:
         """
         if not self.active:
             return []
-        completed = wait_for_some(self.active, min(until_s, self._deadline_s()))
+        completed = wait_for_completed(self.active, min(until_s, self._deadline_s()))
         for exchange in completed:
             self.active.remove(exchange)
             if exchange.head is not None and self._context.timings is not None:
@@ -166,7 +166,7 @@ class PrimaryCalls:
         headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
         request = self.how_new._replace(method=SPREAD, headers=headers)
         exchange = self._context.caller.start(holder, request, use_replication=self._use_replication)
-        if exchange.failure is None and not wait_for_some([exchange], green.monotonic() + self._times.answer_s):
+        if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + self._times.answer_s):
             exchange.fail(PeerTimedOut(f"no response to {SPREAD}"))
         if not self.is_answered(exchange):
             return None

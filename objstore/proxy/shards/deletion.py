@@ -15,7 +15,7 @@ from objstore.proxy.listings import listing_headers
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.shards.listing import ShardedListing
 from objstore.proxy.shards.reads import ShardReads, ShardUnavailable
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.wire import shard_range
 
 
@@ -39,5 +39,5 @@ def deletion_refusal(services: Services, request: Request, root: str, info: Cont
     headers = listing_headers(services, request, [shard_range.OF_RANGES, shard_range.COUNTS_ONLY])
     place = services.container_place(*root.split("/"))
     report = BackendRequest("PUT", place.path, [*headers, ("Content-Length", str(len(body)))], body)
-    write = services.write(place, same_for_all(report), use_replication=uses_replication(request.environ))
+    write = services.write(place, plan_without_targets(report), use_replication=uses_replication(request.environ))
     return None if is_success(write.status) else HTTPStatus.SERVICE_UNAVAILABLE

@@ -45,12 +45,12 @@ from objstore.proxy.write.states import (
     progress_before_body,
     progress_of,
 )
-from objstore.proxy.write.target_takeover import repeated, taken_over
+from objstore.proxy.write.target_takeover import takeover_footers, takeover_request
 from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.consistency.times import STALE
-from objstore.wire.object_put import Offers
+from objstore.wire.object_put import UploadCapabilities
 
 FINAL_TIMEOUT_S = 60.0
 """The wait for final responses while there is no quorum. The body cannot be resent, and its fsync may be slow."""
@@ -208,11 +208,11 @@ class ReplicatedWrite:
     def pass_rows_on(self, served: set[int], takers: Sequence[int], etag: str = "") -> None:
         """Has the first of `takers`, which stored the write, send the rows of failed slots that had no replacement."""
         requests = self.replicas.requests
-        for slot, footers in taken_over(requests, served, takers[:1]).items():
+        for slot, footers in takeover_footers(requests, served, takers[:1]).items():
             request = requests[slot]
             etag = etag or next((value for name, value in request.headers if name == "Etag"), "")
             if request.method == "DELETE" or (request.method == "PUT" and etag):
-                self.replicas.tell(self.stored[slot], repeated(request, footers, etag), self.times.lend_s)
+                self.replicas.tell(self.stored[slot], takeover_request(request, footers, etag), self.times.lend_s)
 
     def _progress(self) -> WriteProgress:
         return progress_of(
@@ -332,7 +332,7 @@ class ReplicatedWrite:
         if earlier is not None and (self._counts(earlier) or not self._counts(exchange)):
             # A slow replica has responded after its handoff. The slot needs only one copy.
             return exchange.discard()
-        if self._needs_footers and not Offers.of(head.headers).footers:
+        if self._needs_footers and not UploadCapabilities.of(head.headers).footers:
             exchange.fail(
                 PeerBroken("the server does not accept footers, and this object would be unreadable without them")
             )

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from objstore.http.client.api import PeerTimedOut
-from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.states import TABLE, SlotEvent, SlotState
@@ -63,7 +63,7 @@ class WriteSlots:
 
     def settled(self, deadline_s: float) -> list[BackendExchange]:
         """Waits for exchanges to complete and returns them; they are no longer active. Returns [] at the deadline."""
-        completed = wait_for_some(self.active, deadline_s)
+        completed = wait_for_completed(self.active, deadline_s)
         for exchange in completed:
             self.active.remove(exchange)
         return completed
@@ -148,7 +148,7 @@ class WriteSlots:
         """Sends one more request to a replica and ignores the result."""
         exchange = self._caller.start(node, request, use_replication=self._use_replication)
         if exchange.failure is None:
-            wait_for_some([exchange], green.monotonic() + patience_s)
+            wait_for_completed([exchange], green.monotonic() + patience_s)
         exchange.discard()
 
     def _dispatch(self, slot: int, node: ReplicaLocation | None = None) -> None:

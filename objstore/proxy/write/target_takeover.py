@@ -21,7 +21,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.wire.update_targets import FOOTERS, UpdateTarget, decode, encode
 
 
-def taken_over(
+def takeover_footers(
     requests: Sequence[BackendRequest], live: Collection[int], takers: Sequence[int]
 ) -> dict[int, dict[str, str]]:
     """Returns the footers with additional targets, for the slots that get any.
@@ -47,7 +47,7 @@ def taken_over(
     return found
 
 
-def repeated(request: BackendRequest, footers: dict[str, str], etag: str) -> BackendRequest:
+def takeover_request(request: BackendRequest, footers: dict[str, str], etag: str) -> BackendRequest:
     """Returns a PUT or DELETE that makes a server which has stored `request` send rows to the targets in `footers`.
 
     etag: The ETag of the body, or "" for a DELETE. It keeps a server that no longer has the object from storing the

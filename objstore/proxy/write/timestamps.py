@@ -71,21 +71,21 @@ def retry_timestamp(
     is_taken = sum(not each.is_set() for each in of_primaries) >= majority(len(of_primaries))
     if is_taken and stamp < newest <= now:
         return None
-    return after(newest, now)
+    return jittered_timestamp_after(newest, now)
 
 
 def is_done_by_quorum(written: ReplicatedWrite, method: str) -> bool:
     """Returns whether a quorum of in-sync primaries has applied the write without a conflict."""
-    return len(done_by(written, method)) >= written.quorum.quorum
+    return len(applied_responses(written, method)) >= written.quorum.quorum
 
 
-def done_by(written: ReplicatedWrite, method: str) -> list[WriteReply]:
+def applied_responses(written: ReplicatedWrite, method: str) -> list[WriteReply]:
     """Returns the responses of the in-sync primaries that have applied the write without a conflict."""
     done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
     return [reply for reply in done if not _conflict_of(reply).is_set()]
 
 
-def after(newest: Timestamp, now: Timestamp) -> Timestamp:
+def jittered_timestamp_after(newest: Timestamp, now: Timestamp) -> Timestamp:
     """Returns a timestamp after `newest`, with jitter so that writes with the same conflict choose different ones.
 
     Of two bodies with one timestamp, each replica would keep the first to arrive, and the difference would never be

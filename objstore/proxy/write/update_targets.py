@@ -29,12 +29,12 @@ RequestPlan = Callable[[Servers], Sequence[BackendRequest]]
 """Builds the request of every slot, once the servers are known."""
 
 
-def same_for_all(request: BackendRequest) -> RequestPlan:
+def plan_without_targets(request: BackendRequest) -> RequestPlan:
     """Returns the plan of a write without update targets."""
     return lambda servers: [request] * len(servers)
 
 
-def serving(servers: Servers) -> list[int]:
+def slots_with_server(servers: Servers) -> list[int]:
     """Returns the slots that have a server, or all slots if none has, because a server may still be found."""
     found = [slot for slot, node in enumerate(servers) if node is not None]
     return found or list(range(len(servers)))
@@ -51,7 +51,7 @@ def assign_targets(nodes: Sequence[ReplicaLocation], servers: Servers) -> list[l
         return [
             [*each, source] if nodes[source.shares] in each else each for each in assign_targets(nodes[:-1], servers)
         ]
-    slots = serving(servers)
+    slots = slots_with_server(servers)
     count = max(quorum_size(len(nodes)) + len(slots) - quorum_size(len(slots)), len(nodes))
     assigned: list[list[ReplicaLocation]] = [[] for _ in servers]
     remote = []
@@ -75,7 +75,7 @@ def assign_targets_backwards(nodes: Sequence[ReplicaLocation], servers: Servers)
     They are assigned from the last server backwards, so that one server does not get both rows of an object. Each slot
     without a server also gets one.
     """
-    slots = serving(servers)
+    slots = slots_with_server(servers)
     assigned: list[list[ReplicaLocation]] = [[] for _ in servers]
     for position, node in enumerate(nodes):
         assigned[slots[-1 - position % len(slots)]].append(node)

@@ -26,10 +26,10 @@ from objstore.http.body import RequestBody
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.replicated_write import ReplicatedWrite
-from objstore.proxy.write.target_takeover import taken_over
+from objstore.proxy.write.target_takeover import takeover_footers
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c, crc_text
-from objstore.wire.object_put import CRC_FOOTER, TIMESTAMP_FOOTER, Offers, ending, opening
+from objstore.wire.object_put import CRC_FOOTER, TIMESTAMP_FOOTER, UploadCapabilities, mime_epilogue, mime_preamble
 
 BLOCK_BYTES = 1 << 20
 _FILL_S = 1.0
@@ -96,7 +96,7 @@ class StreamedUpload:
         """
         sinks = self._sinks = self._open_sinks()
         with_crc = any(sink.offers.crc for sink in sinks.live)
-        before = _chunk(opening(self._boundary))
+        before = _chunk(mime_preamble(self._boundary))
         head = (b"%x\r\n" % length,) if length else ()
         sinks.push(lambda sink: (before, *head) if sink.offers.footers else head)
         block = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
@@ -126,7 +126,7 @@ class StreamedUpload:
         sinks = []
         for exchange in self.write.begin_body():
             assert exchange.head is not None
-            sinks.append(UploadSink(exchange, Offers.of(exchange.head.headers)))
+            sinks.append(UploadSink(exchange, UploadCapabilities.of(exchange.head.headers)))
         times = self.write.times
         return UploadSinks(
             sinks,
@@ -169,7 +169,7 @@ class StreamedUpload:
         # The source of a moving replica has no update targets of its own.
         offers = {sink.exchange.slot: sink.offers for sink in sinks.live if sink.exchange.node.shares is None}
         takers = [slot for slot, offered in offers.items() if offered.footers and offered.crc and offered.targets]
-        shares = taken_over(write.replicas.requests, offers, takers)
+        shares = takeover_footers(write.replicas.requests, offers, takers)
         fuller = {slot: self._footers(footers | share) for slot, share in shares.items()}
         sinks.push(lambda sink: _ending(sink, plain, fuller.get(sink.exchange.slot, checked)))
         self._sinks = None
@@ -188,7 +188,7 @@ class StreamedUpload:
             self._sinks.close()
 
     def _footers(self, footers: dict[str, str]) -> bytes:
-        return _chunk(ending(self._boundary, footers))
+        return _chunk(mime_epilogue(self._boundary, footers))
 
 
 def _chunk(data: bytes) -> bytes:

@@ -85,7 +85,7 @@ def replicate(
         with disk_errors(device):
             unless_stalled(partial(_check_received, database, arguments, secrets), check)
     stamp = None
-    if change_tokens.is_wanted(request.header):
+    if change_tokens.is_token_requested(request.header):
         # Read the token first, so that the next token check reveals any change made during this request.
         (stamp,) = _stamps(databases, devices, clock, device, (int(partition),))
     try:

@@ -45,7 +45,7 @@ from objstore.replication.databases.removal import remove_empty, remove_old_copi
 from objstore.replication.databases.sender import DatabaseSender, SendResult
 from objstore.replication.in_sync_cache import LIFE_S, InSyncCache
 from objstore.replication.scrub import Scrubber
-from objstore.ring.local import is_named_here, local_devices
+from objstore.ring.local import has_local_device_named, local_devices
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import Devices
@@ -216,7 +216,7 @@ class DatabaseReplicator:
                 yield from self._jobs_of(ring, name, self.devices.path(name), scope)
             except (OSError, DeviceUnavailable) as error:
                 # A directory that is neither in the ring nor a mount point is not a missing drive.
-                if is_named_here(ring, self.addresses, name) or not isinstance(error, DeviceUnavailable):
+                if has_local_device_named(ring, self.addresses, name) or not isinstance(error, DeviceUnavailable):
                     yield UnreadableDatabasesJob(f"{name}/{datadir}", name, str(error))
 
     def _device_names(self, ring: Ring) -> list[str]:
@@ -227,7 +227,7 @@ class DatabaseReplicator:
         named = local_devices(ring, self.addresses, self.port)
         if not named:
             return []
-        left = [name for name in self.devices.all_names() if not is_named_here(ring, self.addresses, name)]
+        left = [name for name in self.devices.all_names() if not has_local_device_named(ring, self.addresses, name)]
         return sorted({*named, *left})
 
     def further_jobs(self) -> Iterator[DatabaseJob | UnreadableDatabasesJob]:

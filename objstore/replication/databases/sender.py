@@ -280,7 +280,7 @@ class _Exchange:
         return self._report(PeerStatus.CONFIRMED)
 
     def _pushed(self, remote_id: str) -> int:
-        return self.database.read(lambda connection: outbound.pushed(connection, remote_id), fresh=False)
+        return self.database.read(lambda connection: outbound.last_pushed_row_id(connection, remote_id), fresh=False)
 
     def _rows_after(self, row_id: int, count: int) -> list[dict[str, Any]]:
         datadir = self.database.location.datadir

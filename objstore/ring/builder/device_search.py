@@ -67,7 +67,7 @@ def parsed_search(text: str) -> DeviceSearch:
     return DeviceSearch(numbers[0], numbers[1], numbers[2], ip, numbers[3], replication_ip, numbers[4], device, meta)
 
 
-def found(devices: Iterable[Device], searches: Iterable[DeviceSearch]) -> Iterator[Device]:
+def matching_devices(devices: Iterable[Device], searches: Iterable[DeviceSearch]) -> Iterator[Device]:
     """Yields the drives that match any of the searches, in order of id."""
     wanted = list(searches)
     return (device for device in devices if any(search.matches(device) for search in wanted))

@@ -151,7 +151,7 @@ class TierPlan:
         return (number for number, device in enumerate(self.devices) if device >= 0)
 
 
-def whole_targets(plan: TierPlan, partition_count: int, slots: int, holds: Callable[[int], int]) -> list[int]:
+def integer_targets(plan: TierPlan, partition_count: int, slots: int, holds: Callable[[int], int]) -> list[int]:
     """Rounds the shares to whole numbers of partition replicas, so that each tier's children add up to its own number.
 
     slots: The number of replicas of all partitions.

@@ -20,7 +20,7 @@ _FULL_SHUFFLE = 16  # The most children that are fully shuffled. A larger tier g
 
 
 class Sampler:
-    """Chooses the drives of each partition. `targets` has the replicas to place by tier number (plan.whole_targets)."""
+    """Chooses the drives of each partition. `targets` has the replicas to place per tier (plan.integer_targets)."""
 
     def __init__(self, plan: TierPlan, targets: list[int], random: Random) -> None:
         self._plan = plan

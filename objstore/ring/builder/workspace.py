@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-from objstore.ring.builder.plan import ROOT, TierPlan, whole_targets
+from objstore.ring.builder.plan import ROOT, TierPlan, integer_targets
 from objstore.ring.model import Row
 
 Counts = dict[int, int]  # The replicas of one partition, by tier number.
@@ -40,7 +40,7 @@ class Workspace:
         self._movable: dict[int, tuple[int, ...]] = {}
         slots = sum(len(row) for row in rows)
         self.have = self._holdings()
-        self.target = whole_targets(plan, self.partition_count, slots, self.have.__getitem__)
+        self.target = integer_targets(plan, self.partition_count, slots, self.have.__getitem__)
         self.least = [target // self.partition_count for target in self.target]
         self.most = [-(-target // self.partition_count) for target in self.target]
         self._musts = [[child for child in children if self.least[child]] for children in plan.children]

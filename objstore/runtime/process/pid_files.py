@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from objstore.runtime.process.table import ONCE, TITLE, ProcessInfo, read_process, send_if
+from objstore.runtime.process.table import ONCE, TITLE, ProcessInfo, read_process, signal_if
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class PidFile:
     def send(self, number: signal.Signals) -> bool:
         """Signals the process if the pid still belongs to this server. Raises PermissionError."""
         pid = _pid_in(self.path)
-        return pid > 0 and send_if(pid, number, self._is_ours)
+        return pid > 0 and signal_if(pid, number, self._is_ours)
 
     def _is_ours(self, process: ProcessInfo) -> bool:
         if process.role:

@@ -1,6 +1,6 @@
 """The objstore processes on this host, recognized by their titles: objstore <role> <node> <file or directory>.
 
-The table is read from /proc. A pid can be reused before the caller acts on it. To send a signal, send_if() therefore
+The table is read from /proc. A pid can be reused before the caller acts on it. To send a signal, signal_if() therefore
 opens a pidfd first, then verifies the process, and then signals through the pidfd.
 """
 
@@ -84,7 +84,7 @@ def root_of(one: ProcessInfo, by_pid: Mapping[int, ProcessInfo]) -> ProcessInfo:
     return one
 
 
-def send_if(pid: int, number: signal.Signals, is_meant: Callable[[ProcessInfo], bool]) -> bool:
+def signal_if(pid: int, number: signal.Signals, is_meant: Callable[[ProcessInfo], bool]) -> bool:
     """Sends a signal to a process if is_meant() accepts it. Raises PermissionError.
 
     Returns False if the process has exited, or if the pid now belongs to another process.

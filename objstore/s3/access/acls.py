@@ -11,7 +11,7 @@ from objstore.authz.s3_acl import CANNED_OF_BUCKETS, CANNED_OF_OBJECTS, Grants, 
 from objstore.core.info import ContainerInfo
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
-from objstore.s3.access.requested import check_grantees, of_document, of_headers, shown
+from objstore.s3.access.requested import check_grantees, of_document, of_headers, render_acl
 from objstore.s3.access.settings import (
     access_of,
     authorized_info,
@@ -93,7 +93,9 @@ def _requested_grants(call: S3Call, current: Grants, access: BucketAccess, canne
 
 
 def _response(grants: Grants) -> Response:
-    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("AccessControlPolicy", shown(grants)))
+    return Response(
+        HTTPStatus.OK, {"content-type": "application/xml"}, document("AccessControlPolicy", render_acl(grants))
+    )
 
 
 OPERATIONS = {

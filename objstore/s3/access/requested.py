@@ -143,7 +143,7 @@ def _checked(grants: Grants) -> Grants:
     return grants
 
 
-def shown(grants: Grants) -> Content:
+def render_acl(grants: Grants) -> Content:
     """Returns the content of an AccessControlPolicy. As in AWS, grants to groups come first."""
     ordered = sorted(grants.grants, key=lambda each: each.grantee not in GROUPS)
     listed: list[tuple[str, Content]] = [

@@ -8,7 +8,7 @@ from objstore.authz.bucket_access import ACL, BLOCK_PUBLIC_ACLS, BucketAccess, b
 from objstore.authz.s3_acl import Grants
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
-from objstore.core.long_values import cut
+from objstore.core.long_values import split_long_value
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
 
@@ -51,7 +51,7 @@ def store_text(call: S3Call, name: str, text: str, info: ContainerInfo) -> None:
 def pieces_of(name: str, text: str) -> dict[str, str]:
     """Returns the items of system metadata that hold a long text. Raises S3Error if the text is too long."""
     try:
-        return cut(name, text)
+        return split_long_value(name, text)
     except BadRequest as error:
         raise S3Error("InvalidRequest", error.reason) from None
 

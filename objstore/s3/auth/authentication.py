@@ -185,7 +185,7 @@ class Authentication:
     def _temporary_key(self, key_id: str, token: str, now_s: float) -> AccessKey:
         base_id = sessions.base_id_of(token)
         base = self._find_key(base_id) if base_id else None
-        key = sessions.opened(base, token) if base is not None else None
+        key = sessions.open_session_token(base, token) if base is not None else None
         if key is None or key.session is None or key.id != key_id:
             raise S3Error("InvalidToken")
         if now_s >= key.session.until_s:
@@ -245,7 +245,7 @@ def _declared(environ: Environ, *, has_trailer: bool) -> tuple[checksums.Checksu
     query = query_of(environ)
     if method == "POST" and ("uploadId" in query.values or "uploads" in query.values):
         # The headers describe the object of the multipart upload, and the operation checks them.
-        return None, checksums.announced(environ) if has_trailer else None
+        return None, checksums.trailer_algorithm(environ) if has_trailer else None
     if query.parameters:
         checksums.drop_placeholder(environ, query.values)
     return checksums.declared(environ, has_trailer=has_trailer)

@@ -57,7 +57,7 @@ def base_id_of(token: str) -> str | None:
         return None
 
 
-def opened(key: AccessKey, token: str) -> AccessKey | None:
+def open_session_token(key: AccessKey, token: str) -> AccessKey | None:
     """Returns the temporary key of a token, or None if the token was not issued for `key`. Expiry is not checked.
 
     key: The current state of the parent key that base_id_of() names.

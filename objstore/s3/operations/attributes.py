@@ -36,7 +36,7 @@ def read(call: S3Call) -> Response:
     if "Checksum" in requested and checksum is not None:
         content.append(("Checksum", [(checksum.element, checksum.value), ("ChecksumType", checksum.type)]))
     if "ObjectParts" in requested and UPLOAD_ID in inner:
-        content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_chosen(stored))))
+        content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_client_requested(stored))))
     if "StorageClass" in requested:
         content.append(("StorageClass", "STANDARD"))
     if "ObjectSize" in requested:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from objstore.authz.operation import Permission
 from objstore.core.names import quoted
-from objstore.core.uploads import is_swifts_container
+from objstore.core.uploads import is_swift_upload_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames
@@ -18,7 +18,7 @@ from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import check_new_bucket
-from objstore.s3.protocol.times import shown_time
+from objstore.s3.protocol.times import document_time
 
 XML = "application/xml"
 DEFAULT_LOCATION = "us-east-1"
@@ -47,10 +47,10 @@ def list_buckets(call: S3Call) -> Response:
     buckets: list[tuple[str, Content]] = [
         (
             "Bucket",
-            [("Name", row["name"]), ("CreationDate", shown_time(row["last_modified"])), ("BucketRegion", region)],
+            [("Name", row["name"]), ("CreationDate", document_time(row["last_modified"])), ("BucketRegion", region)],
         )
         for row in rows[:limit]
-        if not is_swifts_container(row["name"])
+        if not is_swift_upload_container(row["name"])
     ]
     owner = call.signed.key.owner
     content: list[tuple[str, Content]] = [("Owner", [("ID", owner), ("DisplayName", owner)]), ("Buckets", buckets)]

@@ -21,7 +21,7 @@ from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.metadata import stored_headers
-from objstore.s3.protocol.times import conditional_read, modified, shown_time
+from objstore.s3.protocol.times import conditional_read, document_time, modified
 from objstore.s3.sharing import claim_for_upload
 from objstore.wire.object_read import ETAG_IS_AT
 
@@ -183,7 +183,7 @@ def _response(
     if VERSION_ID in found:
         headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
     content: list[tuple[str, Content]] = [
-        ("LastModified", shown_time(modified(inner).isoformat)),
+        ("LastModified", document_time(modified(inner).isoformat)),
         # The response has no ETag if a long copy was skipped because a newer object of that name exists.
         ("ETag", '"{}"'.format((inner.get("etag") or found["etag"]).strip('"'))),
     ]

@@ -172,7 +172,7 @@ def delete(call: S3Call) -> Response:
 
 def delete_many(call: S3Call) -> Response:
     environ = call.environ
-    if not ("HTTP_CONTENT_MD5" in environ or "HTTP_X_AMZ_TRAILER" in environ or checksums.stated(environ)):
+    if not ("HTTP_CONTENT_MD5" in environ or "HTTP_X_AMZ_TRAILER" in environ or checksums.header_checksum(environ)):
         raise S3Error("InvalidRequest", "DeleteObjects requires a Content-MD5 or x-amz-checksum-* header.")
     body = call.body()
     readable = control_characters.substitute(body)

@@ -20,8 +20,8 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.rows import ObjectColumns, objects_of, plain_objects, shown_names
-from objstore.s3.protocol.times import shown_time
+from objstore.s3.protocol.rows import ObjectColumns, escaped_names, objects_of, plain_objects
+from objstore.s3.protocol.times import document_time
 
 LISTING_BYTES_MAX = 64 << 20
 _ROWS_MAX = 10_000
@@ -146,14 +146,14 @@ class ObjectPage:
             for size, etag, name, moment in zip(
                 sizes,
                 etags,
-                shown_names(names, is_encoded=self.is_encoded),
-                [shown_time(text) for text in modified],
+                escaped_names(names, is_encoded=self.is_encoded),
+                [document_time(text) for text in modified],
                 strict=True,
             )
         ]
         prefixes = [
             f"<CommonPrefixes><Prefix>{prefix}</Prefix></CommonPrefixes>"
-            for prefix in shown_names(self.prefixes, is_encoded=self.is_encoded)
+            for prefix in escaped_names(self.prefixes, is_encoded=self.is_encoded)
         ]
         text = "".join([element(name, value) for name, value in head] + contents + prefixes)
         body = f'{HEAD}<ListBucketResult xmlns="{NAMESPACE}">{text}</ListBucketResult>'.encode()

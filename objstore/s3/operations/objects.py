@@ -21,7 +21,7 @@ from objstore.s3.operations.multipart.upload import MultipartUpload
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.metadata import shown_headers, stored_headers
+from objstore.s3.protocol.metadata import s3_response_headers, stored_headers
 from objstore.s3.protocol.times import conditional_read, modified
 from objstore.s3.sharing import claim_for_upload
 
@@ -61,7 +61,7 @@ def read(call: S3Call) -> Response:
             raise S3Error("InvalidPartNumber")
         raise call.failure(response)
     inner = response.headers
-    headers = shown_headers(inner)
+    headers = s3_response_headers(inner)
     headers["last-modified"] = modified(inner).http_date
     headers["etag"] = f'"{etags.etag_of(inner)}"'
     if VERSION_ID in inner:
@@ -132,7 +132,7 @@ def put(call: S3Call) -> Response:
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5
-    stated = checksums.stated(call.environ)
+    stated = checksums.header_checksum(call.environ)
     if stated is not None:
         headers[checksums.STORED_KEY] = stated.stored
     response = call.forward("PUT", headers=headers, has_body=True, condition=condition)

@@ -26,7 +26,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.s3.auth import sessions
 from objstore.s3.auth.authentication import Authentication
-from objstore.s3.call import whole_body
+from objstore.s3.call import read_whole_body
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 
@@ -71,7 +71,7 @@ def respond(environ: Environ, authentication: Authentication, now_s: float) -> R
     """Handles a request for which is_sts_request() is true."""
     request_id = environ.get(keys.TRANSACTION_ID, "")
     try:
-        body = whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX)
+        body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX)
         key = authentication.signed_for_sts(environ, body, now_s)
         parameters = _parameters(body)
         action = parameters.pop("Action", "")

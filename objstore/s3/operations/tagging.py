@@ -28,7 +28,7 @@ def object_tags(call: S3Call) -> tuple[Tags, Mapping[str, str]]:
 
 def read_object(call: S3Call) -> Response:
     found, headers = object_tags(call)
-    return Response(HTTPStatus.OK, _XML | _version(headers), tags.shown(found))
+    return Response(HTTPStatus.OK, _XML | _version(headers), tags.render_tags(found))
 
 
 def write_object(call: S3Call) -> Response:
@@ -69,7 +69,7 @@ def read_bucket(call: S3Call) -> Response:
     found = bucket_tags(call)
     if found is None:
         raise S3Error("NoSuchTagSet", fields={"BucketName": call.bucket})
-    return Response(HTTPStatus.OK, _XML, tags.shown(found))
+    return Response(HTTPStatus.OK, _XML, tags.render_tags(found))
 
 
 def write_bucket(call: S3Call) -> Response:

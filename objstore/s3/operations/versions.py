@@ -18,7 +18,7 @@ from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.etags import etag_of_row
-from objstore.s3.protocol.times import shown_time
+from objstore.s3.protocol.times import document_time
 
 _ENABLED = "X-Versions-Enabled"
 _STATES = {"Enabled": "true", "Suspended": "false"}
@@ -156,7 +156,7 @@ def _shown(rows: list[Row], owner: str, *, is_encoded: bool) -> str:
         common = (
             f"<Key>{encode(row['name'])}</Key><VersionId>{row['version_id']}</VersionId>"
             f"<IsLatest>{'true' if row['is_latest'] else 'false'}</IsLatest>"
-            f"<LastModified>{shown_time(_written(row))}</LastModified>{shown_owner}"
+            f"<LastModified>{document_time(_written(row))}</LastModified>{shown_owner}"
         )
         if row["content_type"].startswith(_DELETED_TYPE):
             versions.append(f"<DeleteMarker>{common}</DeleteMarker>")

@@ -73,7 +73,7 @@ def declared(environ: Mapping[str, Any], *, has_trailer: bool) -> tuple[Checksum
 
     Raises S3Error if the request declares a checksum that could not be verified.
     """
-    checksum, trailing = stated(environ), announced(environ)
+    checksum, trailing = header_checksum(environ), trailer_algorithm(environ)
     if trailing is not None and not has_trailer:
         raise S3Error("InvalidRequest", "x-amz-trailer requires an x-amz-content-sha256 that ends in -TRAILER.")
     if trailing is not None and checksum is not None:
@@ -134,7 +134,7 @@ def in_trailers(trailers: Mapping[str, str], algorithm: str | None) -> Checksum 
     return Checksum(algorithm, value)
 
 
-def stated(environ: Mapping[str, Any]) -> Checksum | None:
+def header_checksum(environ: Mapping[str, Any]) -> Checksum | None:
     """Returns the checksum in a request's headers. Raises S3Error if it is malformed or there are several."""
     found = [Checksum(name, environ[key]) for name, key in _HEADERS.items() if key in environ]
     if not found:
@@ -145,7 +145,7 @@ def stated(environ: Mapping[str, Any]) -> Checksum | None:
     return found[0]
 
 
-def announced(environ: Mapping[str, Any]) -> str | None:
+def trailer_algorithm(environ: Mapping[str, Any]) -> str | None:
     """Returns the algorithm of the checksum that x-amz-trailer announces. Raises S3Error."""
     trailer: str = environ.get("HTTP_X_AMZ_TRAILER", "").strip().lower()
     if not trailer:
@@ -166,7 +166,7 @@ def check_value(algorithm: str, value: str) -> None:
         raise S3Error("BadDigest", f"{value[:80]!r} is not a base64-encoded {algorithm.upper()} checksum.")
 
 
-def is_chosen(stored: str) -> bool:
+def is_client_requested(stored: str) -> bool:
     """Returns whether the stored text holds a checksum that a client requested."""
     return stored != "" and not stored.endswith(NOT_CHOSEN)
 

@@ -78,7 +78,7 @@ def repeated_headers(headers: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in headers.items() if name in _LOST_BY_POST or name.startswith(_META)}
 
 
-def shown_headers(headers: Mapping[str, str]) -> dict[str, str]:
+def s3_response_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Translates an object's Swift response headers into S3's, with lower-case names.
 
     The caller adds the ETag, which depends on how the object was created.

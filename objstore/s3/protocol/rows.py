@@ -64,7 +64,7 @@ def plain_objects(text: str) -> ObjectColumns | None:
     )
 
 
-def shown_names(names: Sequence[str], *, is_encoded: bool) -> Sequence[str]:
+def escaped_names(names: Sequence[str], *, is_encoded: bool) -> Sequence[str]:
     """Returns the names escaped for XML. If is_encoded is true, they are percent-encoded except for slashes."""
     together = "\n".join(names)
     if together.count("\n") >= len(names):

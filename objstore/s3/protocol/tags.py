@@ -85,7 +85,7 @@ def _is_allowed(text: str) -> bool:
     return all(character in _SIGNS or unicodedata.category(character)[0] in _CATEGORIES for character in text)
 
 
-def shown(tags: Tags) -> bytes:
+def render_tags(tags: Tags) -> bytes:
     content: Content = [("Tag", [("Key", key), ("Value", value)]) for key, value in tags.items()]
     return document("Tagging", [("TagSet", content)])
 

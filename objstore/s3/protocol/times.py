@@ -25,7 +25,7 @@ _LATEST_S = 253_402_300_799
 """The last second of the year 9999, which is the latest HTTP date."""
 
 
-def shown_time(listed: str) -> str:
+def document_time(listed: str) -> str:
     """Converts last_modified of a listing row to the form that S3's documents use."""
     return f"{listed[:19]}.000Z"
 

@@ -151,7 +151,7 @@ def is_abort(header: Header) -> bool:
     return is_true(header(_ABORT))
 
 
-def seen_in(header: Header) -> tuple[Timestamp, Timestamp]:
+def observed_timestamps(header: Header) -> tuple[Timestamp, Timestamp]:
     """Returns the timestamps of the body and of the last change that the proxy read."""
     found = {name: header(name) or "" for name in (WRITTEN, CHANGED)}
     return timestamp_in(found, WRITTEN), timestamp_in(found, CHANGED)

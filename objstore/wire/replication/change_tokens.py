@@ -40,7 +40,7 @@ _NUMBER_BYTES = 4
 REQUEST_BYTES = TOKEN_BYTES + PARTITIONS_MAX * _NUMBER_BYTES
 
 
-def is_wanted(header: Header) -> bool:
+def is_token_requested(header: Header) -> bool:
     return header(CHANGE_TOKEN) is not None
 
 

@@ -11,7 +11,7 @@ from objstore.authz.identity import IDENTITY, Identity
 from objstore.authz.policy import condition_keys
 from objstore.authz.policy.actions import BUCKET_ACTIONS, OBJECT_ACTIONS
 from objstore.core.info import ContainerInfo
-from objstore.core.long_values import cut
+from objstore.core.long_values import split_long_value
 from objstore.http.wsgi.environ import AUTHORIZE, AUTHORIZE_OVERRIDE, INFO, OWNER, REMOTE_USER, SESSION, SOURCE
 from objstore.http.wsgi.request import Request
 from objstore.s3 import actions
@@ -24,7 +24,7 @@ OBJECT, CONTAINER, VERSION = "/v1/AUTH_test/c/a/o", "/v1/AUTH_test/c", "/v1/AUTH
 def laid_down(*statements):
     """Containers of which one has a policy."""
     text = json.dumps({"Version": "2012-10-17", "Statement": statements})
-    info = ContainerInfo(204, sysmeta=cut("objstore-policy", text))
+    info = ContainerInfo(204, sysmeta=split_long_value("objstore-policy", text))
     return FixedInfos(containers={("AUTH_test", "c"): info, ("AUTH_test", "\0versions\0c"): ContainerInfo(204)})
 
 

@@ -9,7 +9,7 @@ from objstore.authz.bucket_access import IGNORE_PUBLIC_ACLS, OBJECT_ACL, bucket_
 from objstore.authz.policy.document import UNREADABLE
 from objstore.authz.s3_acl import Grant, Grants, owner_of, stored_grants
 from objstore.core.errors import BadRequest
-from objstore.core.long_values import cut, joined
+from objstore.core.long_values import joined, split_long_value
 
 OWNER, OTHER, STRANGER = frozenset({"test", "test:ann"}), frozenset({"alt", "alt:bob"}), frozenset()
 
@@ -103,17 +103,17 @@ def test_the_newest_place_of_an_objects_acl_counts():
 
 def test_long_texts_in_short_values():
     noise = "".join(random.Random(1).choices("0123456789abcdefghijklmnopqrstuvwxyz \n\u00fc", k=20_000))
-    values = cut("p", noise)
+    values = split_long_value("p", noise)
     assert len(values) > 2 and max(map(len, values.values())) < 4100
     assert all(value.isascii() and value.isprintable() for value in values.values())
     assert joined("p", values) == noise
-    assert joined("p", {**values, **cut("p", "short")}) == "short"
-    assert (joined("p", {}), joined("p", cut("p", ""))) == (None, None)
+    assert joined("p", {**values, **split_long_value("p", "short")}) == "short"
+    assert (joined("p", {}), joined("p", split_long_value("p", ""))) == (None, None)
     with pytest.raises(BadRequest):
-        cut("p", "".join(chr(random.Random(each).randrange(0x4E00, 0x9FFF)) for each in range(40_000)))
+        split_long_value("p", "".join(chr(random.Random(each).randrange(0x4E00, 0x9FFF)) for each in range(40_000)))
 
 
-@pytest.mark.parametrize("value", ["x", "1:", "1:AAAA", "9999999999:eJw=", cut("p", "a" * (2 << 20))["p"]])
+@pytest.mark.parametrize("value", ["x", "1:", "1:AAAA", "9999999999:eJw=", split_long_value("p", "a" * (2 << 20))["p"]])
 def test_a_damaged_text_is_an_error_and_no_bomb(value):
     with pytest.raises(ValueError):
         joined("p", {"p": value})

@@ -11,7 +11,7 @@ import pytest
 from objstore.cli.cluster.status import EXIT_CODES, format_daemon_row, health_lines, watch
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.drive_state import count_async_pendings, inspect_drive
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem, overall_health, reasons
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem, health_problems, overall_health
 from objstore.cluster.status.collect import daemon_snapshot, gather
 from objstore.consistency.sync_state import SyncState, SyncStateStore, mark_stale
 from objstore.daemon import recon
@@ -46,7 +46,10 @@ def gathered(directory, *held, daemons=()):
 
 
 def whats(facts):
-    return {reason.what for reason in reasons(facts, NOW_S)} - {"near-full", "full"}  # Of the machine of the test.
+    return {reason.what for reason in health_problems(facts, NOW_S)} - {
+        "near-full",
+        "full",
+    }  # Of the machine of the test.
 
 
 def test_a_whole_cluster_has_nothing_against_it(directory):
@@ -60,9 +63,9 @@ def test_a_drive_that_has_no_votes_yet_is_named_with_how_many_it_lacks(directory
     mark_stale(Fs(), drive)
     facts = gathered(directory)
     assert [disk.voteless for disk in facts.disks] == [0, 3 * 16, 0]
-    assert [(reason.what, reason.node) for reason in reasons(facts, NOW_S) if "48 partitions" in reason.text] == [
-        ("votes", "n2")
-    ]
+    assert [
+        (reason.what, reason.node) for reason in health_problems(facts, NOW_S) if "48 partitions" in reason.text
+    ] == [("votes", "n2")]
     votes = SyncStateStore(drive.parent, directory.cache("n2"), "objects", SystemClock())
     votes.write(Fs(), "d1", SyncState(frozenset(map(str, range(10))), 16))
     assert [disk.voteless for disk in gathered(directory).disks] == [0, 2 * 16 + 6, 0]
@@ -80,7 +83,7 @@ def test_copies_of_a_node_that_is_held_down_do_not_answer(directory):
     assert {(fact.ring, tuple(fact.short.items())) for fact in facts.copies} == {
         (ring, ((2, 16),)) for ring in ("account", "container", "object")
     }
-    assert overall_health(reasons(gathered(directory, "n2", "n3"), NOW_S)) is ClusterHealth.DATA_AT_RISK
+    assert overall_health(health_problems(gathered(directory, "n2", "n3"), NOW_S)) is ClusterHealth.DATA_AT_RISK
 
 
 def test_a_disk_that_is_gone_is_missed_in_every_ring(directory):
@@ -117,7 +120,7 @@ def test_a_ring_that_one_node_lacks_is_said(directory):
                 for line in conf.read_text().splitlines()
             )
         )
-    assert {(reason.what, reason.node) for reason in reasons(gathered(directory), NOW_S)} >= {("ring", "n3")}
+    assert {(reason.what, reason.node) for reason in health_problems(gathered(directory), NOW_S)} >= {("ring", "n3")}
 
 
 def test_the_last_replication_is_read_from_the_recon_cache(directory):

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from objstore.client.errors import ClientError
 from objstore.client.transfer.download_directory import DownloadDirectory
-from objstore.client.transfer.download_range import RANGE_BYTES_MAX, DownloadCorrupt, DownloadRange, grouped
+from objstore.client.transfer.download_range import RANGE_BYTES_MAX, DownloadCorrupt, DownloadRange, group_segments
 from objstore.client.transfer.local_tree import ExcludedFile, LocalFile, walk
 from objstore.client.transfer.segments import ManifestSegment
 
@@ -193,4 +193,4 @@ def test_small_segments_are_asked_for_together():
         ManifestSegment(50, RANGE_BYTES_MAX),
         ManifestSegment(99, 1),
     ]
-    assert [len(group) for group in grouped(parts)] == [5, 1, 1]
+    assert [len(group) for group in group_segments(parts)] == [5, 1, 1]

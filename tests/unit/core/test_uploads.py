@@ -10,7 +10,7 @@ ID = uploads.new_id(Timestamp.from_seconds(1_800_000_000), b"\x01" * 8)
 
 
 def test_an_id_says_when_its_upload_began():
-    assert uploads.is_id(ID) and uploads.began(ID) == Timestamp.from_seconds(1_800_000_000)
+    assert uploads.is_id(ID) and uploads.start_time_of(ID) == Timestamp.from_seconds(1_800_000_000)
 
 
 @pytest.mark.parametrize("text", ["", "x" * 32, ID.upper(), ID[:-1], ID + "0"])

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from objstore.daemon.node_share import NodeShares, belongs, can_connect, members_of, own_member, predecessors
+from objstore.daemon.node_share import NodeShares, belongs_to_process, can_connect, members_of, own_member, predecessors
 from objstore.ring.model import Ring
 from tests.support.clock import SimClock
 from tests.support.rings import make_device, make_ring
@@ -42,11 +42,13 @@ def test_who_is_no_member_does_everything():
 @pytest.mark.parametrize("processes", [1, 3, 7])
 def test_numbered_daemons_have_every_entry_once(processes):
     for key in KEYS:
-        assert [belongs("1795305544", key, process, processes) for process in range(processes)].count(True) == 1
+        assert [belongs_to_process("1795305544", key, process, processes) for process in range(processes)].count(
+            True
+        ) == 1
 
 
 def test_without_numbers_every_entry_is_ours():
-    assert belongs("c", "e", 0, 0)
+    assert belongs_to_process("c", "e", 0, 0)
 
 
 @pytest.mark.parametrize(

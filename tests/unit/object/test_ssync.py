@@ -7,7 +7,7 @@ from array import array
 import pytest
 
 from objstore.core.timestamp import Timestamp
-from objstore.object.handlers.ssync import wanted_of
+from objstore.object.handlers.ssync import needed_parts
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime.checksum import crc32c, crc_text
@@ -238,5 +238,5 @@ HERE = {
 
 @pytest.mark.parametrize("names, offer, expected", HERE.values(), ids=HERE)
 def test_what_is_wanted_of_an_offer(names, offer, expected):
-    wanted = wanted_of(offer, resolve(names))
+    wanted = needed_parts(offer, resolve(names))
     assert (None if wanted is None else wanted.line().split()[1]) == expected

@@ -10,7 +10,7 @@ from objstore.proxy.handlers.object_put import SMALL_PUT_BYTES
 from objstore.proxy.policy_types.replicated_reader import ReplicatedReader
 from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
 from objstore.proxy.policy_types.table import POLICY_TYPES, PolicyType
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.proxy.write.upload import new_boundary
 from objstore.wire.object_put import Framing
 
@@ -74,10 +74,10 @@ def test_the_methods_of_earlier_releases_still_work(proxy):
 
     boundary, no_body = new_boundary(), ("Content-Length", "0")
     with pytest.warns(DeprecationWarning):
-        upload = services.upload(place, same_for_all(request("PUT", *Framing(boundary, 1).headers())), boundary)
+        upload = services.upload(place, plan_without_targets(request("PUT", *Framing(boundary, 1).headers())), boundary)
         assert upload.relay(IteratorInput([b"x"]), 1, 1) and upload.finish({}) == 201
-        assert services.write_object(place, same_for_all(request("POST", no_body))).status == 202
+        assert services.write_object(place, plan_without_targets(request("POST", no_body))).status == 202
         winner = services.read_object(place, request("HEAD"), is_agreed=True).winner
         assert hashlib.md5(b"x").hexdigest() in winner.head.headers["etag"]
         winner.discard()
-        assert services.delete(place, same_for_all(request("DELETE", no_body))).status == 204
+        assert services.delete(place, plan_without_targets(request("DELETE", no_body))).status == 204

@@ -4,7 +4,7 @@ from array import array
 
 import pytest
 
-from objstore.ring.local import belongs_elsewhere, is_named_here, local_devices, served_devices
+from objstore.ring.local import belongs_elsewhere, has_local_device_named, local_devices, served_devices
 from objstore.ring.model import Ring, RingHeader
 from tests.support.rings import make_device
 
@@ -31,8 +31,8 @@ def ring_of(*devices):
 def test_devices_are_told_by_replication_address(device, is_mine, is_named):
     ring = ring_of(make_device(0, **device), None)
     assert (list(local_devices(ring, HERE, 6200)) == ["sd0"]) is is_mine
-    assert is_named_here(ring, HERE, "sd0") is is_named
-    assert not is_named_here(ring, HERE, "sd1")
+    assert has_local_device_named(ring, HERE, "sd0") is is_named
+    assert not has_local_device_named(ring, HERE, "sd1")
 
 
 @pytest.mark.parametrize(("port", "names"), [(6200, ["sd0"]), (6300, ["sd0"]), (6201, ["sd1"]), (6301, [])])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.runtime.media_types import guess_among, guess_media_type, known_types
+from objstore.runtime.media_types import guess_media_type, known_types, media_type_from
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,7 @@ from objstore.runtime.media_types import guess_among, guess_media_type, known_ty
     ],
 )
 def test_the_ending_of_a_name_tells_its_type(name, expected):
-    assert guess_among(known_types([]), name) == expected
+    assert media_type_from(known_types([]), name) == expected
 
 
 @pytest.mark.parametrize("name", ["http://[a.txt", "//[a.txt", "data:a.txt", "at 12:30?.txt", "x://y/a.html;b.txt"])
@@ -36,7 +36,7 @@ def test_a_file_of_the_system_replaces_and_adds_types(tmp_path):
     file = tmp_path / "mime.types"
     file.write_text("\ufefftext/x-log  log out # both\n\napplication/x-none\ntext/x-plain txt\n")
     types = known_types([str(tmp_path / "missing"), str(file)])
-    assert [guess_among(types, name) for name in ("a.out", "a.txt", "a.html")] == [
+    assert [media_type_from(types, name) for name in ("a.out", "a.txt", "a.html")] == [
         "text/x-log",
         "text/x-plain",
         "text/html",

@@ -4,7 +4,7 @@ import pytest
 
 from objstore.core.errors import BadRequest, BodyTooLarge
 from objstore.core.quota import CONTAINER_QUOTA, QuotaAllowance, QuotaUsage
-from objstore.http.wsgi.response import Response, bad_request, explained, page, plain
+from objstore.http.wsgi.response import Response, bad_request, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import call
 from objstore.s3.protocol.errors import CODES
 
@@ -27,9 +27,9 @@ def put_with(s3, bucket, app):
         (bad_request("x" * 1025), "InvalidRequest", None),
         (plain(400, "Text without a cause."), "InvalidRequest", None),
         (plain(413, "Upload exceeds quota."), "EntityTooLarge", None),
-        (explained(413, BodyTooLarge(2)), "EntityTooLarge", None),
+        (response_for_error(413, BodyTooLarge(2)), "EntityTooLarge", None),
         (
-            explained(413, QUOTAS.exceeded_by(QuotaUsage(3, 1))),
+            response_for_error(413, QUOTAS.exceeded_by(QuotaUsage(3, 1))),
             "EntityTooLarge",
             "Upload exceeds quota. The bucket's quota is 10 bytes, with 8 in use. "
             "The account's quota is 20 bytes, with 19 in use.",

@@ -10,10 +10,10 @@ from objstore.wire.collect import (
     OBJECTS_AT_MOST,
     REQUEST_BYTES,
     CollectItem,
-    are_here,
+    encode_presence,
     encode_request,
-    here,
     is_plain,
+    parse_presence,
     parse_request,
 )
 from objstore.wire.collect import split as split_
@@ -68,9 +68,9 @@ def test_what_is_no_question_is_refused(body):
     ],
 )
 def test_an_answer_is_divided_among_those_that_are_here(digits, data, expected):
-    found = are_here(digits, len(data), WANTED)
+    found = parse_presence(digits, len(data), WANTED)
     assert split_(memoryview(data), WANTED, found) == expected
-    assert here(found) == digits
+    assert encode_presence(found) == digits
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_an_answer_is_divided_among_those_that_are_here(digits, data, expected):
 )
 def test_an_answer_that_does_not_add_up_is_a_lie(digits, data):
     with pytest.raises(ValueError):
-        are_here(digits, len(data), WANTED)
+        parse_presence(digits, len(data), WANTED)
 
 
 @pytest.mark.parametrize(

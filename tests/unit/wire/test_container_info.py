@@ -7,7 +7,7 @@ from objstore.wire.container_info import (
     RECORD_POLICY,
     RECORD_TYPE,
     SHARDING_STATE,
-    History,
+    ContainerTimestamps,
     decode,
     known_policy,
     lists_objects_of,
@@ -17,7 +17,7 @@ from objstore.wire.container_info import (
 )  # fmt: skip
 from tests.support.objects import ts
 
-MADE = History(ts(5).internal, ts(5).internal, policy_index=2)
+MADE = ContainerTimestamps(ts(5).internal, ts(5).internal, policy_index=2)
 
 
 @pytest.mark.parametrize(

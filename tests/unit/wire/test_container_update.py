@@ -7,11 +7,11 @@ import pytest
 from objstore.core.errors import BadRequest
 from objstore.db.replication.wire_rows import object_row_of
 from objstore.wire import container_update
-from objstore.wire.container_update import Cause, ContainerUpdate, Redirect
+from objstore.wire.container_update import ContainerUpdate, OriginatingRequest, Redirect
 from tests.support.objects import ts
 
 NAMES = ("AUTH_a", "c", "o ü")
-PUT = ContainerUpdate("PUT", *NAMES, 2, ts(5), 3, "text/\xc3\xbc", "e" * 32, cause=Cause("tx", "PUT x"))
+PUT = ContainerUpdate("PUT", *NAMES, 2, ts(5), 3, "text/\xc3\xbc", "e" * 32, cause=OriginatingRequest("tx", "PUT x"))
 ROWS = {
     "PUT": PUT,
     "POST": PUT._replace(content_type_timestamp=ts(6), meta_timestamp=ts(7)),
@@ -87,4 +87,4 @@ def test_a_row_says_what_the_object_wants_listed(kept, sent, expected):
     stored = {"content-type": "text/plain", "etag": "e"}
     stored |= {container_update.KEPT_OVERRIDE + name: value for name, value in kept.items()}
     headers = {container_update.SENT_OVERRIDE + name: value for name, value in sent.items()}
-    assert container_update.listed(5, stored, headers.get) == expected
+    assert container_update.listing_values(5, stored, headers.get) == expected

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.core.errors import BadRequest
-from objstore.wire.object_put import FramedBody, Framing, Offers, ending, framing_of, opening
+from objstore.wire.object_put import FramedBody, Framing, UploadCapabilities, framing_of, mime_epilogue, mime_preamble
 from tests.support.object_server import FakeBody
 
 BOUNDARY = "b" * 64
@@ -28,16 +28,18 @@ def test_footers_need_a_boundary():
         framing_of({"x-backend-obj-metadata-footer": "yes"}.get)
 
 
-@pytest.mark.parametrize("offers", [Offers(), Offers(footers=True), Offers(True, True, True, True)])
+@pytest.mark.parametrize(
+    "offers", [UploadCapabilities(), UploadCapabilities(footers=True), UploadCapabilities(True, True, True, True)]
+)
 def test_offers_are_read_as_they_were_made(offers):
-    assert Offers.of({name.lower(): value for name, value in offers.headers()}) == offers
+    assert UploadCapabilities.of({name.lower(): value for name, value in offers.headers()}) == offers
 
 
 @pytest.mark.parametrize("piece", [1, 7, 1 << 20])
 @pytest.mark.parametrize("has_length", [True, False])
 @pytest.mark.parametrize("data", [b"", b"hello", b"\r\n--b\r\n" * 9], ids=["empty", "short", "nearly a boundary"])
 def test_the_body_is_read_as_it_was_sent(data, has_length, piece):
-    sent = opening(BOUNDARY) + data + ending(BOUNDARY, FOOTERS)
+    sent = mime_preamble(BOUNDARY) + data + mime_epilogue(BOUNDARY, FOOTERS)
     framed = FramedBody(FakeBody([sent], piece=piece), Framing(BOUNDARY, len(data) if has_length else None))
     got = b""
     while block := framed.read_some(100):

@@ -45,7 +45,7 @@ def test_conditions_are_about_the_first_etag_that_the_object_has(names, expected
 
 @pytest.mark.parametrize(("names", "is_whole"), [(None, False), (OTHER, False), (f"{OTHER},{SLO}", True)])
 def test_some_objects_are_sent_whole(names, is_whole):
-    assert object_read.is_sent_whole({object_read.WHOLE_IF_PRESENT: names}.get, {SLO: "slo"}) is is_whole
+    assert object_read.ignores_range({object_read.WHOLE_IF_PRESENT: names}.get, {SLO: "slo"}) is is_whole
 
 
 def test_times_are_read_as_they_were_said():
@@ -54,5 +54,5 @@ def test_times_are_read_as_they_were_said():
     object_read.add_timestamps(headers, changed, written)
     assert ReplicaTimes.of(True, headers) == ReplicaTimes(written, changed, True)
     assert headers["x-timestamp"] == ts(9).normal
-    assert ReplicaTimes.of(False, object_read.absence(changed)) == ReplicaTimes(changed, changed, False)
-    assert not ReplicaTimes.of(False, object_read.absence(None)).is_known
+    assert ReplicaTimes.of(False, object_read.not_found_headers(changed)) == ReplicaTimes(changed, changed, False)
+    assert not ReplicaTimes.of(False, object_read.not_found_headers(None)).is_known

@@ -42,7 +42,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs
+from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.db.container.misplaced import QUEUE_ACCOUNT
 from objstore.http.status import HTTPStatus, is_success
@@ -130,7 +130,7 @@ class ContainerReconciler:
     def run(self, job: ReconcileJob) -> Counts:
         counts: Counter[str] = Counter()
         for entry in self._found(counts):
-            if belongs(entry.queue, entry.name, job.slice, SLICES) and self._is_mine(entry):
+            if belongs_to_process(entry.queue, entry.name, job.slice, SLICES) and self._is_mine(entry):
                 self._reconcile(entry, counts)
         return counts
 
@@ -183,7 +183,7 @@ class ContainerReconciler:
     def _is_mine(self, entry: MisplacedEntry) -> bool:
         settings = self._settings
         if settings.processes:
-            return belongs(entry.queue, entry.name, settings.process, settings.processes)
+            return belongs_to_process(entry.queue, entry.name, settings.process, settings.processes)
         return self._age_s(entry) >= self._rank(entry.name) * TAKEOVER_S
 
     # One entry

@@ -200,14 +200,14 @@ def factory(surroundings: DaemonContext[ContainerSyncDaemonSettings]) -> Contain
         databases,
         cluster.secrets,
         lambda: realms.current,
-        lambda device, partition: share_in(ring.current, addresses, port, device, partition),
+        lambda device, partition: sync_share_of(ring.current, addresses, port, device, partition),
         RemoteCluster(clients),
         InternalClient(surroundings.pipeline(settings.internal_client_conf_path, _FILTERS), "objstore container-sync"),
         surroundings.clock,
     )
 
 
-def share_in(ring: Ring, addresses: Collection[str], port: int, device: str, partition: str) -> SyncShare | None:
+def sync_share_of(ring: Ring, addresses: Collection[str], port: int, device: str, partition: str) -> SyncShare | None:
     """Returns a local drive's position among the primaries of a partition, or None if it is not a primary."""
     here = local_devices(ring, addresses, port).get(device)
     number = int(partition)

@@ -15,7 +15,7 @@ from typing import Any
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.http.client.api import PeerError
-from objstore.http.client.dial import Route, secured
+from objstore.http.client.dial import Route, start_tls
 from objstore.http.transport.stream import PlainStream, Stream
 from objstore.runtime.green import TimedOut, monotonic
 
@@ -212,7 +212,7 @@ class _Transport:
             raise OSError("unexpected plaintext data after StartTLS")
         assert isinstance(self.stream, PlainStream) and self._server.tls is not None
         deadline = monotonic() + self._server.timeout_s
-        self.stream = secured(self.stream, self._server.tls, self._server.host, deadline)
+        self.stream = start_tls(self.stream, self._server.tls, self._server.host, deadline)
 
     def sendall(self, data: bytes) -> None:
         self._left = _RESPONSE_BYTES

@@ -14,7 +14,7 @@ from collections.abc import Callable
 
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.config.settings import SettingProblem, reads
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import WSGIApp
@@ -47,7 +47,7 @@ def _directory_users(settings: LdapauthSettings, file: str) -> UserStore:
     except ImportError as error:
         install = f"{sys.executable} -m pip install 'ldap3>=2.9,<3'"
         missing = SettingProblem("use", "ldapauth", f"the package ldap3: {install}", str(error))
-        raise ConfigError(located([missing], file, "filter:ldapauth")) from None
+        raise ConfigError(with_location([missing], file, "filter:ldapauth")) from None
     host, port = settings.address
     server = LdapServer(
         host,
@@ -63,4 +63,4 @@ def _directory_users(settings: LdapauthSettings, file: str) -> UserStore:
         wrong = SettingProblem(
             "user_filter", settings.user_filter, "valid RFC 4515 filters in user_filter and group_filter", str(error)
         )
-        raise ConfigError(located([wrong], file, "filter:ldapauth")) from None
+        raise ConfigError(with_location([wrong], file, "filter:ldapauth")) from None

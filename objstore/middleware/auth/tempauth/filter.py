@@ -22,7 +22,7 @@ from objstore.authz import swift_acl
 from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDirectoryUnavailable
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.config.settings import reads
 from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.names import quoted, text_of
@@ -127,7 +127,7 @@ class Tempauth:
         }
         settings, problems = kind.from_pairs(own)
         if problems:
-            raise ConfigError(located(problems, "tempauth", ""))
+            raise ConfigError(with_location(problems, "tempauth", ""))
         self._configure(settings)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:

@@ -38,7 +38,7 @@ from objstore.middleware.objects.slo.manifest import BrokenManifest, SloManifest
 from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX, SloSettings
 from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, read_current
 from objstore.middleware.objects.versioning.objects import at_version, is_enabled, null_version_deletion, requested_id
-from objstore.middleware.objects.versioning.remaining import is_kept, name_of_version, other_versions
+from objstore.middleware.objects.versioning.remaining import name_of_version, other_versions, remains_as_version
 from objstore.middleware.version_names import NULL, parse_id
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
@@ -171,7 +171,7 @@ class SloDelete:
         denied = side_effect_denial(Request(_manifest_deletion(environ, path, version_id)), info.write_acl)
         if denied is not None:
             raise ManifestUnreadable(own_name, denied.status, status_line(denied.status))
-        if is_kept(info, version_id, is_link=current is not None):
+        if remains_as_version(info, version_id, is_link=current is not None):
             return manifest, []
         stored = (
             _manifest_deletion(environ, path, version_id) if current is None else at_version(environ, path, current)

@@ -28,8 +28,8 @@ from objstore.core.uploads import (
     is_id,
     parse_upload,
     parts_prefix,
-    swifts_container,
-    swifts_prefix,
+    swift_upload_container,
+    swift_upload_prefix,
     upload_name,
     upload_of_part,
 )
@@ -233,7 +233,7 @@ class PartCleanup:
         if is_id(upload):
             container, prefix = hidden, parts_prefix(upload)
         else:
-            container, prefix = swifts_container(path.container), swifts_prefix(path.obj, upload)
+            container, prefix = swift_upload_container(path.container), swift_upload_prefix(path.obj, upload)
         self._delete_later(
             environ, path, container, [row["name"] for row in list_rows(self._app, environ, path, container, prefix)]
         )

@@ -35,7 +35,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, InfoService, StartResponse, WSGIApp
 from objstore.http.wsgi.listing_rows import Row
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import TEXT, Response, explained, page, plain
+from objstore.http.wsgi.response import TEXT, Response, page, plain, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse, call
 from objstore.middleware.limits.quota_usage import remaining_quota
 from objstore.middleware.objects.versioning.archive import (
@@ -286,7 +286,7 @@ def _check_quota(quota: QuotaAllowance, current: SubResponse) -> None:
         current.close()
         named = replace(quota, names=("quota of the container for versions",))
         error = named.exceeded_by(QuotaUsage(_size_of(current), 1))
-        raise _Refused(explained(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, TEXT))
+        raise _Refused(response_for_error(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, error, TEXT))
 
 
 def _check(stored: SubResponse) -> None:

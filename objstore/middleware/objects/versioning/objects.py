@@ -55,7 +55,7 @@ from objstore.middleware.version_names import (
     DELETED_TYPE,
     NULL,
     VERSION_ID,
-    following,
+    follow_up_timestamp,
     is_deleted,
     parse_id,
     parse_version_name,
@@ -194,7 +194,7 @@ class ObjectVersions:
             return response.body
         response.discard()
         try:
-            linked = self.link(environ, path, self._version(data, path, at, response), following(at))
+            linked = self.link(environ, path, self._version(data, path, at, response), follow_up_timestamp(at))
         except VersioningRefused:
             self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             raise
@@ -218,7 +218,7 @@ class ObjectVersions:
         version = self.stored(environ, path, at)
         if version is None or version.is_marker:
             raise VersioningRefused(_text(HTTPStatus.NOT_FOUND, "The specified version does not exist"))
-        linked = self.link(environ, path, version, following(self._clock.now()))
+        linked = self.link(environ, path, version, follow_up_timestamp(self._clock.now()))
         if not linked.is_success:
             return Response(linked.status, linked.headers, linked.body)(environ, start_response)
         shown = {name: value for name, value in linked.headers.items() if name != "content-length"}
@@ -257,7 +257,7 @@ class ObjectVersions:
         self._authorize(environ, info)
         self._keep_current(environ, path)
         at = self.store_marker(environ, path)
-        environ["HTTP_X_TIMESTAMP"] = following(at).internal
+        environ["HTTP_X_TIMESTAMP"] = follow_up_timestamp(at).internal
         response = call(self._app, environ)
         if response.status in _NOT_STORED:
             self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()

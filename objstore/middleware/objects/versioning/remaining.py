@@ -21,7 +21,7 @@ def name_of_version(path: ClientPath, at: Timestamp) -> str:
     return f"/{versions_container(path.container or '')}/{version_name(path.obj or '', at)}"
 
 
-def is_kept(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
+def remains_as_version(info: ContainerInfo, asked: str, *, is_link: bool) -> bool:
     """Returns whether the object that a DELETE removes remains as a version.
 
     asked: The version-id of the DELETE, or ''.

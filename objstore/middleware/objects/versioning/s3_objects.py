@@ -49,7 +49,7 @@ from objstore.middleware.version_names import (
     NULL_MARK,
     NULL_PARAMETER,
     VERSION_ID,
-    following,
+    follow_up_timestamp,
     is_deleted,
     parse_id,
     parse_version_name,
@@ -169,7 +169,7 @@ class S3ObjectVersions:
             raise VersioningRefused(denied)
         before = self._versions.current(environ, path)
         at = self._versions.store_marker(environ, path, is_null=True)
-        response = call(self._app, {**environ, "HTTP_X_TIMESTAMP": following(at).internal})
+        response = call(self._app, {**environ, "HTTP_X_TIMESTAMP": follow_up_timestamp(at).internal})
         if REMOVAL_HEADER in response.headers:
             self._versions.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             return response
@@ -235,7 +235,9 @@ class S3ObjectVersions:
             before = self._newest(environ, path, gone)
             if at is not None and not current.is_there and before is not None and before.at > at:
                 return  # A newer delete marker hides the object.
-            timestamp = following(max(current.stamp, following(at)) if at is not None else current.stamp)
+            timestamp = follow_up_timestamp(
+                max(current.stamp, follow_up_timestamp(at)) if at is not None else current.stamp
+            )
             if before is None or before.is_marker:
                 if current.is_there:
                     self._remove_link(environ, timestamp)

@@ -24,7 +24,7 @@ from objstore.authz.removal import REMOVAL_HEADER, is_guarded
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
 from objstore.daemon.context import DaemonContext
-from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs
+from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.http.status import HTTPStatus
@@ -200,7 +200,7 @@ class ObjectExpirer:
         settings = self._settings
         entry = str(row.get("name", ""))
         task = task_of(entry, str(row.get("content_type", "")))
-        if task is None or not belongs(container, entry, settings.process, settings.processes):
+        if task is None or not belongs_to_process(container, entry, settings.process, settings.processes):
             return None
         delays = self._delays
         delay_s = delays.get((task.account, task.container), delays.get((task.account, ""), 0.0)) if delays else 0.0

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from objstore.core.names import quoted
 from objstore.core.row_etag import split
-from objstore.core.uploads import AFTER_IDS, UploadState, parse_upload, swifts_container, upload_name
+from objstore.core.uploads import AFTER_IDS, UploadState, parse_upload, swift_upload_container, upload_name
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import HiddenTarget
 from objstore.s3.call import S3Call
@@ -53,10 +53,10 @@ def own_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) 
         marker = rows[-1]["name"]
 
 
-def swifts_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> list[OpenUpload]:
+def uploads_created_by_swift(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> list[OpenUpload]:
     """Returns the uploads after the markers that Swift's own S3 API created. Their parts are listed too, and
     skipped."""
-    container = swifts_container(call.bucket)
+    container = swift_upload_container(call.bucket)
     if not call.info(call.account, container).exists:
         return []
     after = (key_marker, upload_marker or _AFTER_IDS) if key_marker else ("", "")

@@ -26,7 +26,7 @@ from objstore.s3.protocol import checksums
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.times import modified, shown_time
+from objstore.s3.protocol.times import document_time, modified
 from objstore.wire.container_update import ROW_ETAG
 
 XML = {"content-type": "application/xml"}
@@ -145,7 +145,7 @@ def _copy(call: S3Call, upload: MultipartUpload, number: int) -> Response:
     finally:
         read.close()
     content: list[tuple[str, Content]] = [
-        ("LastModified", shown_time(modified(response.headers).isoformat)),
+        ("LastModified", document_time(modified(response.headers).isoformat)),
         ("ETag", f'"{etag}"'),
     ]
     if kind is not None and kind.is_chosen and call.payload.found is not None:
@@ -198,7 +198,7 @@ def list_parts(call: S3Call) -> Response:
     for part in shown:
         element: list[tuple[str, Content]] = [
             ("PartNumber", part.number),
-            ("LastModified", shown_time(part.modified)),
+            ("LastModified", document_time(part.modified)),
             ("ETag", f'"{part.etag}"'),
             ("Size", part.size),
         ]

@@ -25,8 +25,8 @@ from objstore.core.uploads import (
     part_name,
     parts_prefix,
     replaced_marker_name,
-    swifts_container,
-    swifts_prefix,
+    swift_upload_container,
+    swift_upload_prefix,
     upload_name,
 )
 from objstore.http.status import HTTPStatus
@@ -71,8 +71,8 @@ class MultipartUpload:
         self._call = call
         self._is_swifts = not is_id(upload)
         bucket = call.bucket
-        self.container = swifts_container(bucket) if self._is_swifts else hidden_container(bucket)
-        self._prefix = swifts_prefix(call.key, upload) if self._is_swifts else parts_prefix(upload)
+        self.container = swift_upload_container(bucket) if self._is_swifts else hidden_container(bucket)
+        self._prefix = swift_upload_prefix(call.key, upload) if self._is_swifts else parts_prefix(upload)
 
     @classmethod
     def of(cls, call: S3Call) -> MultipartUpload:

@@ -22,13 +22,18 @@ from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.operations.multipart import policy_values
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
-from objstore.s3.operations.multipart.open_uploads import OpenUpload, kind_elements, own_uploads, swifts_uploads
+from objstore.s3.operations.multipart.open_uploads import (
+    OpenUpload,
+    kind_elements,
+    own_uploads,
+    uploads_created_by_swift,
+)
 from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, MultipartUpload, UploadAccounts
 from objstore.s3.operations.objects import check_storage_class
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.metadata import stored_headers
-from objstore.s3.protocol.times import shown_time
+from objstore.s3.protocol.times import document_time
 from objstore.s3.sharing import claim_for_upload
 from objstore.wire.container_update import ROW_ETAG
 
@@ -104,7 +109,7 @@ def _element(call: S3Call, upload: OpenUpload, key: str) -> Content:
         ("UploadId", upload.upload),
         *upload.parties.elements(call.owner),
         ("StorageClass", "STANDARD"),
-        ("Initiated", shown_time(upload.modified)),
+        ("Initiated", document_time(upload.modified)),
         *kind_elements(upload.kind),
     ]
 
@@ -113,7 +118,8 @@ def _listed(call: S3Call, prefix: str, delimiter: str, key_marker: str, upload_m
     """Yields the uploads after the markers, in order. A common prefix is yielded as one entry without an upload id."""
     common = common_prefix(key_marker, prefix, delimiter)
     for upload in merge(
-        own_uploads(call, prefix, key_marker, upload_marker), swifts_uploads(call, prefix, key_marker, upload_marker)
+        own_uploads(call, prefix, key_marker, upload_marker),
+        uploads_created_by_swift(call, prefix, key_marker, upload_marker),
     ):
         if common and upload.key.startswith(common):
             continue

@@ -19,7 +19,7 @@ from objstore.cluster.rebalance.coordinator import RingCoordinator, VersionConfl
 from objstore.cluster.rebalance.messages import CoordinatorRefused
 from objstore.cluster.setup.drives import DriveError
 from objstore.cluster.state.members import MembersError, read
-from objstore.cluster.state.node_state import differing
+from objstore.cluster.state.node_state import differing_rings
 from objstore.cluster.trust.channel import ChannelError, WrongCertificate
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
@@ -288,13 +288,13 @@ def test_rings_copied_by_hand_are_reported_and_stay_until_somebody_pushes(agents
     (second.etc / "object.ring.gz").write_bytes(foreign)
     first.round()
     facts = agents.blocking(second.client().facts)
-    assert list(differing(facts)) == [("n2", "object.ring.gz")]
+    assert list(differing_rings(facts)) == [("n2", "object.ring.gz")]
     assert "was copied there by hand and is kept" in facts.nodes[1].problem
     assert second.ring() == foreign
     facts = agents.blocking(lambda: second.client().push(is_forced=False))
-    assert list(differing(facts)) == [("n2", "object.ring.gz")] and second.ring() == foreign
+    assert list(differing_rings(facts)) == [("n2", "object.ring.gz")] and second.ring() == foreign
     facts = agents.blocking(lambda: second.client().push(is_forced=True))
-    assert list(differing(facts)) == [] and second.ring() == first.ring()
+    assert list(differing_rings(facts)) == [] and second.ring() == first.ring()
 
 
 def test_a_ring_that_was_cut_or_lost_is_brought_again(agents):

@@ -21,9 +21,9 @@ from objstore.cluster.health.rules import (
     ReplicationSnapshot,
     copies_missing,
     duration,
+    health_problems,
     is_at_risk,
     overall_health,
-    reasons,
 )
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from tests.support.rings import make_device, make_ring
@@ -107,18 +107,20 @@ def copies(**short):
     ],
 )
 def test_the_verdict_is_the_worst_of_the_reasons(facts, expected, whats):
-    found = reasons(facts, NOW_S)
+    found = health_problems(facts, NOW_S)
     assert (overall_health(found), [reason.what for reason in found]) == (expected, whats)
 
 
 def test_the_worst_reasons_come_first():
-    found = reasons(ClusterSnapshot(copies=(copies(left2=1),), replication=(replicated(RECLAIM_AGE_S + 1),)), NOW_S)
+    found = health_problems(
+        ClusterSnapshot(copies=(copies(left2=1),), replication=(replicated(RECLAIM_AGE_S + 1),)), NOW_S
+    )
     assert [reason.severity for reason in found] == [AT_RISK, DEGRADED]
 
 
 def test_a_node_whose_ring_differs_is_named():
     digests = {"object.ring.gz": {"n1": "a", "n2": "b", "n3": "a"}}
-    (reason,) = reasons(ClusterSnapshot(digests=digests), NOW_S)
+    (reason,) = health_problems(ClusterSnapshot(digests=digests), NOW_S)
     assert reason.node == "n2"
 
 

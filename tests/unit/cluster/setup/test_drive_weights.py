@@ -44,5 +44,5 @@ def test_a_cluster_that_has_not_weighed_its_drives_goes_on_so(tmp_path):
 
 
 def test_a_directory_beside_others_or_that_is_missing_has_no_weight_of_its_own(tmp_path):
-    assert drive_weights.of_own_file_system(drive(tmp_path, "d1")) is None
-    assert drive_weights.of_own_file_system(tmp_path / "d2") is None
+    assert drive_weights.dedicated_drive_weight(drive(tmp_path, "d1")) is None
+    assert drive_weights.dedicated_drive_weight(tmp_path / "d2") is None

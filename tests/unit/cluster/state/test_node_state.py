@@ -7,12 +7,12 @@ from objstore.cluster.state.node_state import (
     NodeState,
     ObservedNode,
     PushPlan,
-    aged,
-    differing,
+    differing_rings,
     encode_cluster_view,
     node_state_of,
     parse_cluster_view,
     plan_push,
+    with_added_age,
 )
 from objstore.cluster.state.ring_install import RingState
 from objstore.cluster.strict_json import BadFields, Fields
@@ -68,12 +68,12 @@ FACTS = ClusterView(
 
 def test_facts_travel_and_grow_old():
     assert parse_cluster_view(encode_cluster_view(FACTS)) == FACTS
-    later = aged(FACTS, 10.0)
+    later = with_added_age(FACTS, 10.0)
     assert [node.age_s for node in later.nodes] == [10.0, 13.5, None] and later.age_s == 10.0
 
 
 def test_nodes_that_never_answered_are_not_said_to_differ():
-    assert list(differing(FACTS)) == [("n2", OBJECT)]
+    assert list(differing_rings(FACTS)) == [("n2", OBJECT)]
 
 
 @pytest.mark.parametrize(

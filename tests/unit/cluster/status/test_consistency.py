@@ -29,7 +29,9 @@ SERVERS = [("10.0.0.1", port) for port in range(1, 8)]
     ],
 )
 def test_sentences(chosen, by_policy, unaware, what, expected):
-    found = consistency.sentences(chosen, by_policy, unaware, [HealthProblem(ClusterHealth.DEGRADED, what, "n1", "")])
+    found = consistency.consistency_lines(
+        chosen, by_policy, unaware, [HealthProblem(ClusterHealth.DEGRADED, what, "n1", "")]
+    )
     assert all(part in sentence for part, sentence in zip(expected, found, strict=True)), found
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.admin.reports.cluster_report import _missing_copies
-from objstore.cluster.health.rules import ClusterHealth, reasons
+from objstore.cluster.health.rules import ClusterHealth, health_problems
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.status.collect import gather
 from objstore.cluster.strict_json import Fields
@@ -39,7 +39,7 @@ def test_half_of_the_replicas_are_no_quorum_under_strong_consistency(cluster, of
     running = [
         {"role": each.role, "node": each.node, "state": "ready"} for each in servers if each.node in ("n1", "n2")
     ]
-    assert rings_at_risk(reasons(gather(cluster.directory, running, []), 0)) == at_risk
+    assert rings_at_risk(health_problems(gather(cluster.directory, running, []), 0)) == at_risk
 
     stopped = [each.address for each in servers if each.node in ("n3", "n4")]
     report = Fields({"lost": [{"ip": ip, "port": port, "drive": ""} for ip, port in stopped]}, "report")

@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import ClusterSnapshot, reasons
+from objstore.cluster.health.rules import ClusterSnapshot, health_problems
 from objstore.cluster.status import remote_nodes
 from objstore.cluster.status.remote_nodes import remote_node_states
 from tests.support.agents import Agents
@@ -45,7 +45,7 @@ def test_a_node_whose_ring_differs_is_a_reason(agents):
     found = asked(agents, first)
     mine = {name: digest for name, digest in agents.blocking(first.client().facts).digests.items()}
     by_ring = {ring: {"n1": digest, "n2": found.digests["n2"][ring]} for ring, digest in mine.items()}
-    texts = [reason.text for reason in reasons(ClusterSnapshot(digests=by_ring, unknown=found.unknown), 0)]
+    texts = [reason.text for reason in health_problems(ClusterSnapshot(digests=by_ring, unknown=found.unknown), 0)]
     assert any("its object.ring.gz differs" in text for text in texts)
     assert any("n2: object.ring.gz was copied there by hand" in text for text in texts)
 
@@ -57,7 +57,7 @@ def test_a_node_whose_drives_catch_up_is_named_on_every_node(agents):
     for node, others in ((first, {"n2", "n3"}), (second, {"n3"}), (third, {"n2"})):
         found = asked(agents, node).voteless
         assert {name for name, count in found.items() if count} == others
-        whats = {(reason.what, reason.node) for reason in reasons(ClusterSnapshot(voteless=found), 0)}
+        whats = {(reason.what, reason.node) for reason in health_problems(ClusterSnapshot(voteless=found), 0)}
         assert whats == {("votes", name) for name in others}
 
 

@@ -76,7 +76,7 @@ def test_python_2_record_is_read():
 def test_only_what_was_merged_is_taken_out(tmp_path, found, left):
     path = tmp_path / "x.db.pending"
     path.write_bytes(found)
-    records.forget(Fs(), str(path), b":a:b")
+    records.remove_merged_records(Fs(), str(path), b":a:b")
     assert path.read_bytes() == left
     assert os.listdir(tmp_path) == [path.name]
 
@@ -85,7 +85,7 @@ def test_blanks_in_front_of_rows_end_at_some_length(tmp_path):
     path = tmp_path / "x.db.pending"
     merged, newer = b":" * records.BLANKED_MAX_BYTES + b":a", b":c"
     path.write_bytes(merged + newer)
-    records.forget(Fs(), str(path), merged)
+    records.remove_merged_records(Fs(), str(path), merged)
     assert path.read_bytes() == newer
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from objstore.http.client import times_line
 from objstore.http.client.api import ConnectionPool, PeerTimedOut
-from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from tests.support.http import wait_until
@@ -54,7 +54,7 @@ def answers(*exchanges, patience_s=5):
     deadline_s = green.monotonic() + patience_s
     waiting = list(exchanges)
     while waiting:
-        settled = wait_for_some(waiting, deadline_s)
+        settled = wait_for_completed(waiting, deadline_s)
         assert settled, "no answer"
         waiting = [each for each in waiting if each not in settled]
     found = [(each.head.status, each.head.headers.get("x-backend-timestamp")) for each in exchanges]
@@ -111,7 +111,7 @@ def test_what_is_no_answer_is_the_servers_fault():
 
     with asked(play) as (_, ask):
         exchange = ask()
-        assert wait_for_some([exchange], green.monotonic() + 5)
+        assert wait_for_completed([exchange], green.monotonic() + 5)
         assert "what?" in str(exchange.failure)
 
 
@@ -119,7 +119,7 @@ def test_who_has_waited_in_vain_waits_again():
     with asked(lambda peer: peer.read_to_end()) as (_, ask):
         exchange = ask()
         for _ in range(2):
-            assert not wait_for_some([exchange], green.monotonic() + 0.01)
+            assert not wait_for_completed([exchange], green.monotonic() + 0.01)
             assert exchange.connection.is_quiet
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import ZERO
-from objstore.object.passes.dark_data import DarkData, verdict
+from objstore.object.passes.dark_data import DarkData, classify_object
 from objstore.object.passes.watchers import DELETE, KEEP, QUARANTINE, UnknownWatcher, WatcherContext, load_watchers
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
@@ -118,10 +118,10 @@ class TestDarkDataVerdict:
         ],
     )  # fmt: skip
     def test_is_dark_only_when_every_primary_gave_evidence(self, replies, is_dark):
-        assert verdict(replies, "o", 0)[0] is is_dark
+        assert classify_object(replies, "o", 0)[0] is is_dark
 
     def test_a_reason_is_given_when_it_cannot_tell(self):
-        assert "no database" in verdict([reply(404, headers=NO_DATABASE)], "o", 0)[1]
+        assert "no database" in classify_object([reply(404, headers=NO_DATABASE)], "o", 0)[1]
 
 
 class ScriptedCalls:
@@ -185,8 +185,8 @@ class TestDarkData:
             secrets = load_cluster(tmp_path).secrets
             context = WatcherContext(tmp_path, str(tmp_path), secrets, clock)
             watcher = DarkData({"grace_age": "60"}, context)
-            assert verdict(watcher._ask("AUTH_a", "c", "listed é", 0), "listed é", 0) == (False, "")
-            assert verdict(watcher._ask("AUTH_a", "c", "dark", 0), "dark", 0) == (True, "")
+            assert classify_object(watcher._ask("AUTH_a", "c", "listed é", 0), "listed é", 0) == (False, "")
+            assert classify_object(watcher._ask("AUTH_a", "c", "dark", 0), "dark", 0) == (True, "")
             primary = ring.primaries(ring.partition(secrets.digest("AUTH_a", "c")))[0]
             nodes.unplug(primary.id)
-            assert verdict(watcher._ask("AUTH_a", "c", "dark", 0), "dark", 0)[0] is False
+            assert classify_object(watcher._ask("AUTH_a", "c", "dark", 0), "dark", 0)[0] is False

@@ -9,7 +9,7 @@ from objstore.proxy import info_cache
 from objstore.proxy.consistency import container_deletion
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.info_cache import InfoCache
-from objstore.proxy.write.update_targets import same_for_all
+from objstore.proxy.write.update_targets import plan_without_targets
 from objstore.runtime import green
 from tests.support.storage_nodes import eventually
 
@@ -103,7 +103,7 @@ def send_row(proxy, method="PUT"):
     place = services.container_place("AUTH_a", "c")
     headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), ("Content-Length", "0")]
     headers += [("X-Size", "1"), ("X-Content-Type", "a/b"), ("X-Etag", "e")]
-    write = services.write(place, same_for_all(BackendRequest(method, f"{place.path}/o", headers)))
+    write = services.write(place, plan_without_targets(BackendRequest(method, f"{place.path}/o", headers)))
     assert write.status == (201 if method == "PUT" else 204)
 
 

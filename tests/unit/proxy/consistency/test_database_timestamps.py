@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.peers.exchange import BackendRequest, wait_for_some
+from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.replication.databases import read_repair
 from objstore.runtime import green
 from tests.support.storage_nodes import Away, eventually
@@ -132,7 +132,7 @@ def test_of_two_changes_with_one_date_all_replicas_keep_the_same(strong_nodes, p
     for node, colour in zip(place.primaries, (*colours, colours[0]), strict=True):
         headers = [("Host", "x"), ("X-Timestamp", stamp), (name, colour), ("Content-Length", "0")]
         exchange = services.caller.start(node, BackendRequest("POST", place.path, headers))
-        wait_for_some([exchange], green.monotonic() + 20)
+        wait_for_completed([exchange], green.monotonic() + 20)
         assert exchange.head.status == 204
         exchange.discard()
     for away in place.primaries:

@@ -37,7 +37,9 @@ def unanswered(nodes, proxy, monkeypatch):
             (kind, environ["REQUEST_METHOD"]) == ("object", "PUT") and node not in holders
         )
         with monkeypatch.context() as patch:
-            patch.setattr(conditional_write, "after", lambda _, now: Timestamp(now.ticks + ahead_ticks))
+            patch.setattr(
+                conditional_write, "jittered_timestamp_after", lambda _, now: Timestamp(now.ticks + ahead_ticks)
+            )
             assert proxy.put(PATH, OLD, body=b"lost").status == 503
         away(nodes)
         for file in nodes.directory.glob("node*/sd*/tmp/promise-*"):

@@ -8,7 +8,7 @@ import pytest
 
 from objstore.http.wsgi.environ import AUTHORIZE
 from objstore.http.wsgi.response import page
-from objstore.proxy.filter_services.small_objects import reads_plainly
+from objstore.proxy.filter_services.small_objects import can_bypass_filters
 from tests.support.object_filters import FilteredClient
 from tests.support.storage_nodes import StorageNodes, eventually
 
@@ -307,7 +307,7 @@ def test_a_reader_who_leaves_leaves_nothing_open(nodes):
     ],
 )
 def test_only_known_filters_may_stand_inside(filters, expected):
-    assert reads_plainly(filters) is expected
+    assert can_bypass_filters(filters) is expected
 
 
 @contextmanager

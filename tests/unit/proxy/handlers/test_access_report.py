@@ -9,7 +9,7 @@ from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavaila
 from objstore.authz.identity import IDENTITY
 from objstore.core.errors import BadRequest
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
-from objstore.core.long_values import cut
+from objstore.core.long_values import split_long_value
 from objstore.core.names import client_path, wsgi_of
 from objstore.http.wsgi.environ import AUTHORIZE, INFO, REMOTE_USER
 from objstore.http.wsgi.request import Request
@@ -30,7 +30,7 @@ def acl(permission, grantee):
 def policy(*statements):
     everything = {"Resource": ["arn:aws:s3:::c", "arn:aws:s3:::c/*"], "Principal": "*"}
     said = [everything | statement for statement in statements]
-    return cut("objstore-policy", json.dumps({"Version": "2012-10-17", "Statement": said}))
+    return split_long_value("objstore-policy", json.dumps({"Version": "2012-10-17", "Statement": said}))
 
 
 class Users:

@@ -85,10 +85,12 @@ def test_a_change_waits_for_nobody_who_was_not_told_anything(machines):
     first.head(CONTAINER)
     place = services.container_place("AUTH_a", "c")
     from objstore.peers.exchange import BackendRequest
-    from objstore.proxy.write.update_targets import same_for_all
+    from objstore.proxy.write.update_targets import plan_without_targets
 
     headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), *services.lessee_headers]
-    write = services.write(place, same_for_all(BackendRequest("POST", place.path, [*headers, ("Content-Length", "0")])))
+    write = services.write(
+        place, plan_without_targets(BackendRequest("POST", place.path, [*headers, ("Content-Length", "0")]))
+    )
     assert write.status == 204
     assert not any("x-objstore-leased" in reply.headers for reply in write.replies)
 

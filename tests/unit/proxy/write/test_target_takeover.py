@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.write.target_takeover import repeated, taken_over
+from objstore.proxy.write.target_takeover import takeover_footers, takeover_request
 
 
 def sent(*shares, kind="Container"):
@@ -61,11 +61,11 @@ def devices(found, kind="Container"):
     ],
 )
 def test_every_target_of_a_lost_server_is_taken_over_by_one_that_lives(shares, live, takers, expected):
-    assert devices(taken_over(sent(*shares), live, takers)) == expected
+    assert devices(takeover_footers(sent(*shares), live, takers)) == expected
 
 
 def test_footers_name_partition_host_and_device():
-    assert taken_over(sent("a", "b"), {0}, [0]) == {
+    assert takeover_footers(sent("a", "b"), {0}, [0]) == {
         0: {
             "X-Objstore-Container-Partition": "7",
             "X-Objstore-Container-Host": "b:1",
@@ -75,7 +75,7 @@ def test_footers_name_partition_host_and_device():
 
 
 def test_targets_of_the_expiry_queue_are_taken_over_too():
-    assert devices(taken_over(sent("a", "b", kind="Delete-At"), {0}, [0]), "Delete-At") == {0: "b"}
+    assert devices(takeover_footers(sent("a", "b", kind="Delete-At"), {0}, [0]), "Delete-At") == {0: "b"}
 
 
 def test_a_repeated_request_names_the_targets_and_can_never_be_taken_for_the_object():
@@ -84,7 +84,7 @@ def test_a_repeated_request_names_the_targets_and_can_never_be_taken_for_the_obj
     more += [("X-Backend-Obj-Metadata-Footer", "yes"), ("X-Backend-Objstore-Crc", "yes"), ("X-Delete-At", "9")]
     request = request._replace(headers=[*request.headers, *more])
     footers = {"X-Objstore-Container-Host": "b:1", "X-Objstore-Container-Device": "b"}
-    again = repeated(request, footers, "e" * 32)
+    again = takeover_request(request, footers, "e" * 32)
     assert again.headers == [
         ("X-Timestamp", "1"),
         ("X-Delete-At", "9"),

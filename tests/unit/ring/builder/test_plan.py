@@ -2,7 +2,7 @@
 
 import pytest
 
-from objstore.ring.builder.plan import ROOT, TierPlan, whole_targets
+from objstore.ring.builder.plan import ROOT, TierPlan, integer_targets
 from tests.support.rings import make_device
 
 
@@ -68,7 +68,7 @@ def test_an_even_spread_fills_what_small_tiers_leave():
 def test_whole_targets_add_up_and_leave_odd_ones_where_they_are():
     plan = plan_of([1.0] * 7, zones=[1, 1, 1, 2, 2, 3, 3])
     holding = plan.paths[6][-1]
-    targets = whole_targets(plan, 16, 48, lambda number: 7 if number == holding else 0)
+    targets = integer_targets(plan, 16, 48, lambda number: 7 if number == holding else 0)
     for number, children in enumerate(plan.children):
         assert not children or targets[number] == sum(targets[child] for child in children)
         assert abs(targets[number] - plan.share[number] * 16) < 1

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from objstore.ring.builder.plan import TierPlan, whole_targets
+from objstore.ring.builder.plan import TierPlan, integer_targets
 from objstore.ring.builder.sampling import Sampler
 from tests.support.rings import make_device
 
@@ -21,7 +21,7 @@ def test_targets_are_met_and_every_tier_gets_its_share_rounded(replicas, seed):
         for n in range(40)
     ]
     plan = TierPlan(devices, replicas)
-    targets = whole_targets(plan, PARTITIONS, int(replicas * PARTITIONS), lambda number: 0)
+    targets = integer_targets(plan, PARTITIONS, int(replicas * PARTITIONS), lambda number: 0)
     totals = Counter()
     for sample in Sampler(plan, targets, random).samples(PARTITIONS):
         counts = Counter(number for device in sample for number in plan.paths[device])

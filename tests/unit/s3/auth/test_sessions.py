@@ -21,7 +21,7 @@ def test_a_token_says_for_whom_it_was_given_and_until_when(key_id):
     made = sessions.issue(access_key(key_id), BEGAN_S, UNTIL_S, "nightly")
     assert sessions.base_id_of(made.token) == key_id
     sessions._read.cache_clear()  # As on another proxy.
-    found = sessions.opened(access_key(key_id), made.token)
+    found = sessions.open_session_token(access_key(key_id), made.token)
     assert (found.id, found.secret, found.session) == (made.id, made.secret, made.session)
     assert (found.user, found.session.until_s, found.session.name) == ("test:ann", UNTIL_S, "nightly")
     environ = {}
@@ -37,7 +37,7 @@ def test_two_that_are_bought_alike_differ():
 
 def test_another_key_ends_it():
     made = sessions.issue(access_key(), BEGAN_S, UNTIL_S)
-    assert sessions.opened(access_key(sealing_key=b"o" * 32), made.token) is None
+    assert sessions.open_session_token(access_key(sealing_key=b"o" * 32), made.token) is None
 
 
 def _changed(token, at):
@@ -58,7 +58,7 @@ CHANGES = {
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
 def test_what_is_no_token(change):
     made = sessions.issue(access_key(), BEGAN_S, UNTIL_S)
-    assert sessions.opened(access_key(), change(made.token)) is None
+    assert sessions.open_session_token(access_key(), change(made.token)) is None
 
 
 @pytest.mark.parametrize("token", ["", "\xe9", "a", "!!!!.x", "_w.x"])
@@ -68,5 +68,5 @@ def test_what_names_nobody(token):
 
 def test_temporary_keys_have_none_of_their_own():
     made = sessions.issue(access_key(), BEGAN_S, UNTIL_S)
-    found = sessions.opened(access_key(), made.token)
-    assert found.session_key is None and sessions.opened(found, made.token) is None
+    found = sessions.open_session_token(access_key(), made.token)
+    assert found.session_key is None and sessions.open_session_token(found, made.token) is None

@@ -2,7 +2,15 @@
 
 import pytest
 
-from objstore.s3.protocol.checksums import SIZES, Checksum, announced, hasher, md5_of_header, stated, text
+from objstore.s3.protocol.checksums import (
+    SIZES,
+    Checksum,
+    hasher,
+    header_checksum,
+    md5_of_header,
+    text,
+    trailer_algorithm,
+)
 from objstore.s3.protocol.errors import S3Error
 
 # Of "123456789": CRCs as catalogues have them, the others by `openssl dgst`.
@@ -31,21 +39,21 @@ def test_the_checksum_of_a_body(algorithm):
 
 @pytest.mark.parametrize("value", ["", "bad", "dv+Mqg", "dv+Mqg==x", "AAAAAAAAAAA=", "ü"])
 def test_a_value_that_no_body_can_have_is_a_bad_digest(value):
-    assert code_of(stated, {"HTTP_X_AMZ_CHECKSUM_CRC32": value}) == "BadDigest"
+    assert code_of(header_checksum, {"HTTP_X_AMZ_CHECKSUM_CRC32": value}) == "BadDigest"
 
 
 def test_two_checksums_in_headers_are_refused():
     environ = {"HTTP_X_AMZ_CHECKSUM_CRC32": CHECK["crc32"], "HTTP_X_AMZ_CHECKSUM_SHA1": CHECK["sha1"]}
-    assert code_of(stated, environ) == "InvalidRequest"
+    assert code_of(header_checksum, environ) == "InvalidRequest"
 
 
 @pytest.mark.parametrize("trailer", ["x-amz-checksum-md5", "x-amz-meta-a", "x-amz-checksum-crc32,x-amz-checksum-sha1"])
 def test_only_a_known_checksum_may_come_behind_the_body(trailer):
-    assert code_of(announced, {"HTTP_X_AMZ_TRAILER": trailer}) == "InvalidRequest"
+    assert code_of(trailer_algorithm, {"HTTP_X_AMZ_TRAILER": trailer}) == "InvalidRequest"
 
 
 def test_the_checksum_that_is_to_come_behind_the_body():
-    assert announced({"HTTP_X_AMZ_TRAILER": " X-Amz-Checksum-CRC32C "}) == "crc32c"
+    assert trailer_algorithm({"HTTP_X_AMZ_TRAILER": " X-Amz-Checksum-CRC32C "}) == "crc32c"
 
 
 @pytest.mark.parametrize("value", ["", "bad", "YWJyYWNhZGFicmE="])

@@ -6,7 +6,7 @@ from urllib.parse import quote
 import pytest
 
 from objstore.s3.protocol.documents import escaped
-from objstore.s3.protocol.rows import ObjectColumns, objects_of, plain_objects, shown_names
+from objstore.s3.protocol.rows import ObjectColumns, escaped_names, objects_of, plain_objects
 
 MD5 = "5d41402abc4b2a76b9719d911017c592"
 
@@ -58,5 +58,5 @@ def test_any_other_page_is_not_guessed_at(rows):
     ids=["none", "empty", "plain", "odd", "newline", "newline alone"],
 )
 def test_names_are_shown_each_as_if_it_were_alone(names):
-    assert list(shown_names(names, is_encoded=True)) == [quote(name, safe="/") for name in names]
-    assert list(shown_names(names, is_encoded=False)) == [escaped(name) for name in names]
+    assert list(escaped_names(names, is_encoded=True)) == [quote(name, safe="/") for name in names]
+    assert list(escaped_names(names, is_encoded=False)) == [escaped(name) for name in names]

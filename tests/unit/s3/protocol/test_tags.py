@@ -20,7 +20,7 @@ OBJECT_META = {
 
 
 def tagging(**values):
-    return tags.shown(values)
+    return tags.render_tags(values)
 
 
 def xml(*pairs):
@@ -42,7 +42,7 @@ def code_of(work):
 def test_what_is_stored_is_read(wanted):
     assert tags.load(tags.stored(wanted)) == wanted == tags.of_text(tags.text(wanted))
     assert tags.number(tags.stored(wanted)) == len(wanted)
-    assert tags.of_document(tags.shown(wanted), 50) == wanted
+    assert tags.of_document(tags.render_tags(wanted), 50) == wanted
 
 
 def test_a_long_set_is_in_several_headers_that_any_server_takes():
@@ -159,10 +159,10 @@ def test_a_copy_has_the_tags_of_its_source_or_others(headers, stored):
 def test_tags_of_a_bucket():
     assert code_of(lambda: run("GET", RecordingApp(), key=None)) == "NoSuchTagSet"
     app = RecordingApp(Response(204))
-    assert run("PUT", app, tags.shown(LONG), key=None).status == 200
+    assert run("PUT", app, tags.render_tags(LONG), key=None).status == 200
     prefix = "HTTP_X_CONTAINER_SYSMETA_"
     stored = {key[len(prefix) :].lower().replace("_", "-"): app.last[key] for key in app.last if key.startswith(prefix)}
-    assert run("GET", RecordingApp(), key=None, sysmeta=stored).body == tags.shown(LONG)
+    assert run("GET", RecordingApp(), key=None, sysmeta=stored).body == tags.render_tags(LONG)
     assert run("DELETE", app, key=None, sysmeta=stored).status == 204
     assert {app.last[key] for key in app.last if key.startswith(prefix)} == {""}
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from objstore.authz.identity import IDENTITY, IDENTITY_HEADERS, SERVICE_IDENTITY
 from objstore.cache.memory import MemoryCache
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.http.client.external import ServiceClient
 from objstore.http.transport.tls import server_context
 from objstore.http.wsgi import environ as keys
@@ -558,7 +558,7 @@ def test_bad_settings_are_reported_without_secrets(pairs, key):
     complete = {"auth_url": "http://k:5000", "username": "u", "password": "planted-secret"} if pairs else {}
     _, problems = AuthtokenSettings.from_pairs({**complete, **pairs})
     assert key in [problem.key for problem in problems]
-    assert "planted-secret" not in str(ConfigError(located(problems, "f", "filter:authtoken")))
+    assert "planted-secret" not in str(ConfigError(with_location(problems, "f", "filter:authtoken")))
 
 
 def test_the_section_that_operators_have_from_the_installation_guide_will_do():

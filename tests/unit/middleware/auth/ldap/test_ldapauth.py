@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from objstore.config.errors import ConfigError, located
+from objstore.config.errors import ConfigError, with_location
 from objstore.core.info import AccountInfo
 from objstore.http.transport.tls import server_context
 from objstore.http.wsgi import environ as keys
@@ -516,7 +516,7 @@ def test_bad_settings_are_reported_without_secrets(pairs, key):
     complete = {"ldap_url": "ldap://h", "user_base": "x", "group_base": "x"}
     _, problems = LdapauthSettings.from_pairs({**complete, **pairs})
     assert key is None or key in [problem.key for problem in problems]
-    assert not problems or "planted-secret" not in str(ConfigError(located(problems, "f", "s")))
+    assert not problems or "planted-secret" not in str(ConfigError(with_location(problems, "f", "s")))
 
 
 def test_a_filter_that_is_none_is_found_before_anybody_logs_in():
