@@ -6,7 +6,7 @@ from base64 import b64encode
 import pytest
 
 from objstore.core.uploads import part_name
-from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.response import Response, bad_request
 from tests.support.s3_uploads import Upload
 from tests.unit.s3.world import OK, World
 
@@ -28,7 +28,7 @@ def test_conditions_and_ranges_are_s3s(headers, key, value):
 
 
 def test_what_is_wrong_with_a_request_is_said():
-    reply = World(plain(400, "Too many metadata items; max 90")).ask("PUT", "/photos/a", b"x")
+    reply = World(bad_request("Too many metadata items; max 90")).ask("PUT", "/photos/a", b"x")
     assert reply.status == 400 and b"<Message>Too many metadata items; max 90</Message>" in reply.body
 
 
