@@ -6,11 +6,11 @@ import subprocess
 import pytest
 
 from objstore.runtime import green
+from tests.integration.middleware.auth.keystone.test_whole_pipeline import Site
 from tests.support.http import running_server
 from tests.support.keystone import running_keystone
 from tests.support.packages import programs
 from tests.support.storage_nodes import StorageNodes
-from tests.unit.middleware.auth.keystone.test_whole_pipeline import Site
 
 pytestmark = pytest.mark.long
 _threads = green.ThreadPool(1)

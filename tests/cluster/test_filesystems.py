@@ -12,7 +12,13 @@ from tests.support.packages import programs
 pytestmark = pytest.mark.cluster
 
 ROOT = Path(__file__).parents[2]
-SUITES = ("tests/unit/storage", "tests/unit/object", "tests/unit/test_fs.py")
+SUITES = (
+    "tests/unit/storage",
+    "tests/unit/object",
+    "tests/integration/storage",
+    "tests/integration/object",
+    "tests/unit/test_fs.py",
+)
 IMAGE_BYTES = 600 << 20  # xfs refuses less than 300 MiB; ext4 has blocks of 4 KiB, as on any disk, from 512 MiB on.
 MAKERS = {"ext4": ("mkfs.ext4", "e2fsprogs"), "xfs": ("mkfs.xfs", "xfsprogs")}
 

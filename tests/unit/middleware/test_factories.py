@@ -22,7 +22,7 @@ NEEDED = {
     "keymaster": {"encryption_root_secret": "A" * 44},
 }
 ASKS_A_SERVICE = ("kmip_keymaster", "kms_keymaster")
-"""Made only with a service that answers (tests/unit/middleware/encryption)."""
+"""Made only with a service that answers (tests/integration/middleware/encryption)."""
 
 
 @pytest.fixture

@@ -16,15 +16,15 @@ from objstore.core.info import ContainerInfo, ObjectInfo
 from objstore.daemon.pass_ import FAILURES
 from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.proxy.handlers.object_put import SMALL_PUT_BYTES
+from tests.integration.account.passes.test_reap import World
+from tests.integration.account.passes.test_uploads import reap
+from tests.integration.container.passes.test_reconcile import Misplacement
+from tests.integration.object.passes.test_expire import Expiry
 from tests.support.object_filters import FilteredClient
 from tests.support.s3_site import S3Site
 from tests.support.s3_uploads import ACCOUNT, Upload, behind, to_go
 from tests.support.storage_nodes import Away, StorageNodes
 from tests.support.sync_world import SyncWorld, write_realms
-from tests.unit.account.passes.test_reap import World
-from tests.unit.account.passes.test_uploads import reap
-from tests.unit.container.passes.test_reconcile import Misplacement
-from tests.unit.object.passes.test_expire import Expiry
 
 pytestmark = pytest.mark.cluster
 

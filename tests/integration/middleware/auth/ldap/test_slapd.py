@@ -5,10 +5,10 @@ import base64
 import pytest
 
 from objstore.middleware.auth.ldap.connection import ldap3  # Imported there without its warnings.
+from tests.integration.middleware.auth.ldap.test_ldapauth import PASSWORD, World
 from tests.support.certificates import make_authority
 from tests.support.directory import GROUPS, PEOPLE, person
 from tests.support.slapd import ROOT_DN, ROOT_PASSWORD, running_slapd
-from tests.unit.middleware.auth.ldap.test_ldapauth import PASSWORD, World
 
 pytestmark = pytest.mark.long
 SERVICE = "cn=objstore,dc=example"

@@ -26,15 +26,15 @@ from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.stored_partition import FilePartition
 from objstore.wire.consistency.times import SPREAD, TO
 from objstore.wire.replication.replicate_database import FilePiece
+from tests.integration.replication import test_db_at_rest as at_rest
+from tests.integration.replication.databases import test_sender as db_sender
 from tests.support.backends import container_server
 from tests.support.object_server import ObjectNode
 from tests.support.replication import Copies, make_replicator, run_pass
 from tests.support.storage_nodes import StorageNodes
 from tests.support.wsgi import call
 from tests.unit.object import test_ssync as ssync
-from tests.unit.replication import test_db_at_rest as at_rest
 from tests.unit.replication.databases import test_receiver as db_rpc
-from tests.unit.replication.databases import test_sender as db_sender
 
 containers, nodes = at_rest.containers, at_rest.nodes
 HANGING_RSYNC = ["sleep", "600"]

@@ -10,9 +10,9 @@ from objstore.middleware.auth.keystone.keystoneauth_settings import Keystoneauth
 from objstore.middleware.auth.keystone.service import KeystoneClient
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from objstore.middleware.limits.account_quotas import AccountQuotas
+from tests.integration.middleware.auth.keystone.test_authtoken import OPTIONS, parsed
 from tests.support.keystone import running_keystone
 from tests.support.storage_nodes import ProxyClient, StorageNodes
-from tests.unit.middleware.auth.keystone.test_authtoken import OPTIONS, parsed
 
 
 class Site(ProxyClient):

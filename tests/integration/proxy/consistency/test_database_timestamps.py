@@ -5,8 +5,8 @@ import pytest
 from objstore.peers.exchange import BackendRequest, wait_for_completed
 from objstore.replication.databases import read_repair
 from objstore.runtime import green
+from tests.integration.proxy.write.test_timestamps import Behind
 from tests.support.storage_nodes import Away, eventually
-from tests.unit.proxy.write.test_timestamps import Behind
 
 ACCOUNT, CONTAINER = "/v1/AUTH_a", "/v1/AUTH_a/c"
 COLOUR = "x-container-meta-colour"

@@ -3,8 +3,8 @@
 import pytest
 
 from objstore.cluster.trust import join_token
+from tests.integration.console.conftest import asking
 from tests.support.agents import Agents
-from tests.unit.console.conftest import asking
 
 
 def test_a_machine_joins_by_the_command_that_the_console_tells(tmp_path):

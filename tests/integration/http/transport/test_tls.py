@@ -16,8 +16,8 @@ from objstore.http.protocol.proxy_line import client_address
 from objstore.http.server.listener import ServerLimits
 from objstore.http.transport.tls import server_context
 from objstore.runtime import green
+from tests.integration.http.server.test_listener import FileBody
 from tests.support.http import RawClient, running_server, wait_until
-from tests.unit.http.server.test_listener import FileBody
 
 
 @pytest.fixture(scope="module")

@@ -1,0 +1,13 @@
+"""Fixtures shared by the integration tests, which run servers in the process of pytest."""
+
+import pytest
+
+from tests.support.capabilities import restore_capabilities  # noqa: F401
+from tests.support.storage_nodes import StorageNodes
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    """Storage servers for a whole module. A test that stops or damages some makes its own."""
+    with StorageNodes(tmp_path_factory.mktemp("nodes")) as running:
+        yield running
