@@ -1,4 +1,4 @@
-"""What holds for every test."""
+"""Hooks and fixtures that apply to every test."""
 
 import gc
 import os
@@ -10,7 +10,7 @@ from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
 from tests.support.packages import programs
 
-# A busy machine makes any example slow once, and hypothesis would call that a failure.
+# On a busy machine any example can be slow once, which Hypothesis would report as a failure.
 settings.register_profile("objstore", deadline=None)
 settings.load_profile("objstore")
 
@@ -21,8 +21,8 @@ _patch_sockets = green.patch_sockets
 
 
 def _patch_sockets_of_other_processes() -> None:
-    """Commands that tests call in this process would make its sockets green for all tests after them; whatever depends
-    on that, or on its opposite, would depend on the order of tests."""
+    """A command that runs in the process of pytest must not make its sockets green, or the results of later tests
+    would depend on the order of the tests."""
     if os.getpid() != _HERE:
         _patch_sockets()
 
@@ -42,6 +42,12 @@ def pytest_collection_modifyitems(config, items):
                 item.add_marker(pytest.mark.long)
     if is_whole and (unknown := {test: ids for test, ids in missing.items() if ids}):
         raise pytest.UsageError(f"long_except names cases that do not exist: {unknown}")
+
+
+def pytest_collection_finish():
+    """Modules and test items live until the end, so the garbage collector need not examine them again."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -64,5 +70,5 @@ def _close_idle_connections():
 
 @pytest.fixture(scope="session")
 def rsync_program():
-    """Its path."""
+    """Returns the path of rsync."""
     return programs({"rsync": "rsync"})["rsync"]

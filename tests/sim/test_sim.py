@@ -87,18 +87,17 @@ def passes(*arguments):
 
 
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
-    # Enough for each mutation of CAUGHT_BY to be noticed.
-    assert "16 seeds, 0 failed" in passes("--seeds", "1..16", "--jobs", "2")
+    assert "3 seeds, 0 failed" in passes("--seeds", "1..3")
 
 
 def test_the_cluster_heals_on_the_memory_engine():
-    assert "3 seeds, 0 failed" in passes("--engine", "memory", "--seeds", "1..3")
+    assert "1 seeds, 0 failed" in passes("--engine", "memory", "--seeds", "1..1")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies"])
 def test_the_cluster_heals_on_the_memory_engine_in_every_mix(mix):
-    assert "4 seeds, 0 failed" in passes("--engine", "memory", "--mix", mix, "--seeds", "4..7", "--jobs", "2")
+    assert "6 seeds, 0 failed" in passes("--engine", "memory", "--mix", mix, "--seeds", "2..7", "--jobs", "2")
 
 
 @pytest.mark.long
@@ -109,7 +108,7 @@ def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
 
 @pytest.mark.long
 def test_after_all_faults_everything_is_there_in_many_more_runs():
-    assert "234 seeds, 0 failed" in passes("--seeds", "17..250", "--jobs", "2")
+    assert "247 seeds, 0 failed" in passes("--seeds", "4..250", "--jobs", "2")
 
 
 @pytest.mark.long
@@ -134,6 +133,7 @@ def test_what_a_seed_has_found_stays_mended(mix, seed):
     assert "1 seeds, 0 failed" in passes("--mix", mix, "--seed", str(seed))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mix", [(), ("--mix", "reads", "--faults", "frozen,moved,emptied")], ids=["plain", "reads"])
 def test_a_seed_is_the_same_run_again_whatever_ran_before_it(mix):
     first, second = [simulate(*mix, "--seeds", seeds, "--digest").stdout for seeds in ("6..8", "7..8")]
@@ -148,19 +148,27 @@ def test_a_seed_asks_the_same_with_other_faults():
     assert asked[0] == asked[1] != []
 
 
+@pytest.mark.parametrize("faults", READS)
+def test_no_read_misses_an_acknowledged_write_in_one_run(faults):
+    told = passes("--mix", "reads", "--seeds", "1..1", "--faults", faults)
+    assert re.search(r"^runs that hold +1$", told, re.MULTILINE), told
+
+
+@pytest.mark.long
 @pytest.mark.parametrize(("faults", "seeds"), READS.items())
 def test_no_read_misses_an_acknowledged_write(faults, seeds):
     told = passes("--mix", "reads", "--seeds", seeds, "--faults", faults, "--jobs", "2")
     assert re.search(r"^runs that hold +8$", told, re.MULTILINE), told
 
 
-@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "1..3"), ("3", "1..3")])
+@pytest.mark.long_except("busy-1..1")
+@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "1..1"), ("busy", "2..3"), ("3", "1..3")])
 def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults, seeds):
     passes("--mix", "churn", "--seeds", seeds, "--faults", faults, "--jobs", "2")
 
 
 @pytest.mark.parametrize(
-    ("faults", "seeds"), [("busy,clocks", "1..4"), pytest.param("busy,clocks", "5..40", marks=pytest.mark.long)]
+    ("faults", "seeds"), [("busy,clocks", "1..1"), pytest.param("busy,clocks", "2..40", marks=pytest.mark.long)]
 )
 def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice(faults, seeds):
     passes("--mix", "race", "--seeds", seeds, "--faults", faults, "--jobs", "2")
@@ -171,19 +179,21 @@ def test_no_read_misses_an_acknowledged_write_in_many_more_runs():
     passes("--mix", "reads", "--seeds", "9..60", "--faults", "killed,clocks", "--jobs", "2")
 
 
+@pytest.mark.long_except("one answer")
 @pytest.mark.parametrize("mutation", PROMISE_CAUGHT_BY)
 def test_clients_hear_of_it_when_the_promise_is_broken(mutation):
     assert_heard("reads", mutation, PROMISE_CAUGHT_BY[mutation])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mutation", RACE_CAUGHT_BY)
 def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
     assert_heard("race", mutation, RACE_CAUGHT_BY[mutation])
 
 
-@pytest.mark.parametrize("seeds", ["2..2", pytest.param("3..40", marks=pytest.mark.long)])
-def test_no_request_fails_when_a_drive_or_node_is_lost_during_a_planned_change(seeds):
-    passes("--mix", "moves", "--seeds", seeds, "--jobs", "2")
+@pytest.mark.long
+def test_no_request_fails_when_a_drive_or_node_is_lost_during_a_planned_change():
+    passes("--mix", "moves", "--seeds", "2..40", "--jobs", "2")
 
 
 @pytest.mark.long
@@ -203,6 +213,7 @@ def test_what_clients_heard_gives_away_that_the_oldest_wins():
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout
 
 
+@pytest.mark.long_except("oldest wins")
 @pytest.mark.parametrize("mutation", CAUGHT_BY)
 def test_what_is_broken_on_purpose_is_noticed(mutation):
     assert_noticed(mutation, *CAUGHT_BY[mutation])
