@@ -1,7 +1,7 @@
 """A fake LDAP directory that serves binds and searches on a real socket, with TLS and StartTLS.
 
 Entries have the form {dn: {attribute: [values]}}. Searches support `(a=b)`, `(&…)` and `(|…)`, and ignore case as real
-directories do. That covers the queries of the ldapauth filter. test_slapd.py in tests/integration uses a real directory.
+directories do. That covers the queries of the ldapauth filter. test_slapd.py uses a real directory.
 """
 
 from __future__ import annotations
