@@ -184,7 +184,7 @@ def unreadable(*_):
 
 def test_an_unreadable_drive_does_not_end_the_search_for_partitions_of_objects(tmp_path, monkeypatch):
     with StorageNodes(tmp_path) as nodes:
-        monkeypatch.setattr(PartitionDirectories, "on_device", unreadable)
+        monkeypatch.setattr(PartitionDirectories, "numbered", unreadable)
         assert run_pass(make_replicator(nodes, 0))[FAILURES]
 
 
