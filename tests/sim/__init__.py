@@ -1,53 +1,54 @@
-"""A seeded simulator: a whole cluster in one thread, with every fault there is, and the question whether it healed.
+"""A deterministic simulator. It runs a whole cluster in one thread, injects faults, and checks that the cluster heals.
 
-    python -m tests.sim --seeds 1..200             many runs
-    python -m tests.sim --seed 17 --trace          one again, exactly, with all that happened
+    python -m tests.sim --seeds 1..200                 many runs
+    python -m tests.sim --seed 17 --trace              an exact repeat of one run, with its full trace
     python -m tests.sim --seeds 1000..3000 --jobs 2
-    python -m tests.sim --mix deep --seeds 1..100  with more faults, that look for certain losses (losses.py)
-    python -m tests.sim --mix accounts --seeds 1..40  with accounts that are deleted and reaped (reaped.py)
-    python -m tests.sim --mix rsync --seeds 1..40     objects and databases travel by rsync (rsync.py)
-    python -m tests.sim --mix policies --seeds 1..40  containers made with two policies in a split (minds.py)
-    python -m tests.sim --mix reads --seeds 1..40     whether every read sees every acknowledged write (reads.py)
-    python -m tests.sim --mix churn --seeds 1..40     the same, of one container that is made and deleted all the time
-    python -m tests.sim --mix race --seeds 1..40      the same, of one object that everybody writes all the time
-    python -m tests.sim --mix moves --seeds 1..40     whether a request fails when a drive is lost during a change
+    python -m tests.sim --mix deep --seeds 1..100      more faults, aimed at specific kinds of data loss (losses.py)
+    python -m tests.sim --mix accounts --seeds 1..40   accounts are deleted and reaped (reaped.py)
+    python -m tests.sim --mix rsync --seeds 1..40      objects and databases are replicated by rsync (rsync.py)
+    python -m tests.sim --mix policies --seeds 1..40   a container gets two policies during a network split (minds.py)
+    python -m tests.sim --mix reads --seeds 1..40      every read must see every acknowledged write (reads.py)
+    python -m tests.sim --mix churn --seeds 1..40      the same, for a container that is repeatedly created and deleted
+    python -m tests.sim --mix race --seeds 1..40       the same, for one object that all clients keep writing
+    python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
 
-What runs is objstore itself: the proxy application, the HTTP client and server with their framing, the three storage
-servers with engine and brokers, SQLite, rings that are really built, every daemon with its runner. What is simulated
-is the machine below it:
+The code under test is objstore itself: the proxy application, the HTTP client and server with their framing, the three
+storage servers with their engine and brokers, SQLite, rings from the real builder, and every daemon with its runner.
+Only the machine below that code is simulated:
 
-      clients ──▶ p0  p1                 proxies, called in process, with clocks of their own
+      clients ──▶ p0  p1                 proxies, called in process, each with its own clock
                    │  │
-             ══════╧══╧═════════════     network.py: real bytes over socket pairs; a Wire carries them late, or not,
-              │     │     │     │        or cuts; one way or both; frozen processes; a request delivered twice
-             n0    n1    n2    n3 …      nodes.py: object, container and account server and the daemons, each a
+             ══════╧══╧═════════════     network.py: real bytes over socket pairs; a Wire delays, drops or cuts them,
+              │     │     │     │        in one direction or both; processes freeze; a request is delivered twice
+             n0    n1    n2    n3 …      nodes.py: the object, container and account servers and the daemons, each a
              │a    │a b  │a    │a        Process that can be killed between any two effects
-             ════════════════════════    disk.py over tests/support/durability.py: real files; a power cut keeps what
-                                         was synced, and of the rest any part
+             ════════════════════════    disk.py over tests/support/durability.py: real files; a power cut keeps the
+                                         synced data and an arbitrary part of the rest
 
-host.py is the machine: time that moves when everybody waits, green threads in place of native ones (they start late,
-one at a time), one source of chance. A run is a child of its own, so that the same seed is the same run. It has four
-parts:
+host.py simulates the machine. Time advances when all threads are waiting, green threads replace native ones (they
+start late, one at a time), and there is one source of randomness. Each run is a separate child process, so the same
+seed always produces the same run. A run has four phases:
 
-    faults.py, clients.py   clients write, read and delete a few names while faults come and go (losses.py: more faults)
-    world.heal()            everything is up, reachable, and has the same rings
-    run.py                  the daemons have their rounds, of which there are at most ROUNDS_AT_MOST
-    checks.py, history.py   every acknowledged write is there, newest and whole, on all its primaries and nowhere else;
-                            listings are the objects, totals the sums; nothing deleted is back; and no answer on the
-                            way held bytes that nobody had written
+    faults.py, clients.py   Clients write, read and delete a few names while faults start and end (also losses.py).
+    world.heal()            All nodes are started, become reachable, and get the same rings.
+    run.py                  The daemons run for at most ROUNDS_AT_MOST rounds.
+    checks.py, history.py   Every acknowledged write must be present, newest and intact, on all its primaries and
+                            nowhere else. Listings and totals must match the objects, no deleted object may reappear,
+                            and no response during the run may have contained bytes that no client wrote.
 
-The mix `reads` has no end to look at. It judges what its clients (conversation.py) were told on the way (told.py keeps
-it): some order of events has to explain all answers about a name (register.py), and a listing has to have what was
-acknowledged before (judge.py). Its faults (troubles.py) come alone, or as many as are asked for, and change nothing of
-what clients ask. It prints how many runs hold, and counts what does not by kind (tally.py):
+The mix `reads` does not check a final state. It checks the responses that its clients (conversation.py) received during
+the run, which told.py records. Some order of events must explain all responses for a name (register.py), and a listing
+must include the writes that were acknowledged before it (judge.py). Its faults (troubles.py) are injected singly or in
+the requested combination, and do not change the clients' requests. It prints the number of runs that passed, and counts
+the violations by kind (tally.py):
 
-    python -m tests.sim --mix reads --seeds 1..200                            without a fault, and with each alone
-    python -m tests.sim --mix reads --faults killed,clocks --seed 17 --trace  one run with these two
-    python -m tests.sim --mix reads --faults 3 --seeds 1..200                 three at once, others for each seed
+    python -m tests.sim --mix reads --seeds 1..200                            no fault, and then each fault alone
+    python -m tests.sim --mix reads --faults killed,clocks --seed 17 --trace  one run with these two faults
+    python -m tests.sim --mix reads --faults 3 --seeds 1..200                 three faults at once, chosen by the seed
 
-mutations.py breaks objstore on purpose: the checks have to notice.
+mutations.py introduces deliberate bugs into objstore, which the checks must detect.
 
-Not simulated: time that passes while code computes, memory, sharding,
-SQLite's own syncs (a commit that returned is durable), and what happens inside one native call.
+The simulator does not model computation time, memory use, sharding, SQLite's own syncs (a commit that has returned is
+durable), or what happens inside a single native call.
 """

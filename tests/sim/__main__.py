@@ -1,6 +1,7 @@
-"""Run the simulator: python -m tests.sim --seeds 1000..3000, or --seed N to see one again. See tests/sim/__init__.py.
+"""Runs the simulator: python -m tests.sim --seeds 1000..3000, or --seed N to repeat one run.
 
-Exit codes: 0 every seed was fine, 1 some were not (each is told with its seed and the end of its trace).
+tests/sim/__init__.py describes it. The exit code is 0 if every seed passed, and 1 if any failed. Each failure is
+reported with its seed and the end of its trace.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 if __name__ == "__main__" and os.environ.get("PYTHONHASHSEED") != "0":
-    # Sets of names have the order of their hashes. Before the imports, which take longer than a run.
+    # The order of a set depends on the hash seed. The restart precedes the imports, which take longer than a run.
     os.execve(sys.executable, [sys.executable, "-m", "tests.sim", *sys.argv[1:]], {**os.environ, "PYTHONHASHSEED": "0"})
 
 from tests.sim import host
@@ -34,10 +35,10 @@ from tests.sim.tally import Tally  # noqa: E402
 from tests.sim.troubles import TROUBLES, troubles_of  # noqa: E402
 
 _SECONDS_PER_SEED = 40
-"""Of CPU: then a run is stopped, and where it is is told."""
+"""The CPU time after which a run is stopped and its current position is reported."""
 _TAIL = 60
 _Run = tuple[int, str]
-"""A seed, and of the mix `reads` the faults: see --faults."""
+"""A seed and, for the mix `reads`, the faults (see --faults)."""
 perf_counter = time.perf_counter
 
 
@@ -71,8 +72,10 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
-    """Every seed with each choice of faults; how many violations there are of which kind. What an interrupt leaves is
-    counted too."""
+    """Runs every seed with each choice of faults, and counts the violations by kind.
+
+    After an interrupt, the runs that have finished are still counted.
+    """
     tally = Tally()
     choices = [arguments.faults] if arguments.faults else ["none", *(TROUBLES if arguments.mix != "moves" else ())]
     failed = 0
@@ -104,11 +107,11 @@ def _faults(text: str) -> str:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m tests.sim",
-        description="A cluster in one thread, with every fault there is, by seed.",
+        description="Simulate a cluster in one thread, with faults that a seed determines.",
         epilog="example: python -m tests.sim --seeds 1..200     python -m tests.sim --seed 17 --trace",
     )
-    parser.add_argument("--seed", type=int, help="this one alone")
-    parser.add_argument("--seeds", type=_range, default=range(1, 51), metavar="A..B", help="all of these")
+    parser.add_argument("--seed", type=int, help="run only this seed")
+    parser.add_argument("--seeds", type=_range, default=range(1, 51), metavar="A..B", help="run this range of seeds")
     parser.add_argument("--trace", action="store_true", help="show everything that happened, not only the end of it")
     parser.add_argument("--digest", action="store_true", help="print a digest of each seed's trace")
     parser.add_argument(
@@ -139,7 +142,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def _memory() -> Path:
-    """Memory where that has extended attributes (Linux 6.6), else the disk of temporary files."""
+    """Returns the memory file system if it has extended attributes (Linux 6.6), or else the temporary directory."""
     return MEMORY if MEMORY.is_dir() and has_attributes(MEMORY) else Path(tempfile.gettempdir())
 
 
@@ -149,7 +152,7 @@ def _range(text: str) -> range:
 
 
 def _outcomes(runs: Iterable[_Run], arguments: argparse.Namespace) -> Iterator[tuple[_Run, dict]]:
-    """Every run in a child of its own, from the same memory: nothing is left of the one before."""
+    """Forks a child for each run, so that all runs start from the same state."""
     waiting = list(runs)[::-1]
     running: dict[int, tuple[_Run, int]] = {}
     while waiting or running:
@@ -185,7 +188,7 @@ def _start(run: _Run, arguments: argparse.Namespace) -> tuple[int, int]:
             file.write(json.dumps(asdict(outcome)).encode("utf-8", "backslashreplace"))
         status = 0
     except KeyboardInterrupt:
-        pass  # The run's files are gone by now; the parent tells what came before.
+        pass  # The run's files have been removed, and the parent reports the earlier runs.
     except BaseException:
         import traceback
 

@@ -1,4 +1,4 @@
-"""What must hold once everything is well again and the daemons have had their rounds. Each check returns problems."""
+"""The invariants that must hold after the faults have ended and the daemons have run. Each check returns problems."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.sim.world import World
 
 
 class _Held(str):
-    """The path of an object that is there."""
+    """The path of an object that exists."""
 
 
 class Checks:
@@ -79,7 +79,7 @@ class Checks:
         return write.method == "DELETE" or 0 < write.delete_at_s <= EPOCH_S + HOST.now_s
 
     def _may_be_there(self, write: Write) -> bool:
-        """A POST takes the expiry away."""
+        """Returns whether the object may still exist. A POST removes the expiry time."""
         is_due = 0 < write.delete_at_s <= EPOCH_S + HOST.now_s
         return not is_due or bool(self._history.possible_posts(write.path, write.timestamp))
 
@@ -90,7 +90,7 @@ class Checks:
             tags.add("")
         return found.headers.get("x-object-meta-tag", "") in tags
 
-    # Copies, as they lie on disk
+    # Replicas on disk
 
     def _copies(self) -> Iterator[str]:
         held: set[str] = set()
@@ -106,7 +106,7 @@ class Checks:
             yield f"{path}: answered, and there is no copy"
 
     def _copies_of(self, index: int) -> Iterator[str]:
-        """Problems with the copies of a policy, and each path that it has an object of."""
+        """Yields the problems with a policy's replicas, and the path of each object that the policy stores."""
         ring = self._world.ring(policy_directory("object", index))
         found: dict[str, dict[tuple[str, str], tuple[str, ...]]] = defaultdict(dict)
         partitions: dict[str, str] = {}
@@ -117,7 +117,7 @@ class Checks:
             live = resolve(names)
             if live.data is not None:
                 objects.add(hash_hex)
-            else:  # A POST whose data never came is kept for a week; it means nothing without.
+            else:  # Metadata whose data file never arrived is kept for a week, but has no effect.
                 live = live._replace(meta=None, content_type_meta=None)
             if hash_parts(live):
                 found[hash_hex][node.name, disk] = tuple(hash_parts(live))
@@ -252,7 +252,7 @@ class Checks:
             yield f"{path}: {status}; expected one of: {told}"
 
     def _rest(self) -> Iterator[str]:
-        """Rows that wait for a container on an object server: by now they should have got there."""
+        """Reports container updates that are still queued on an object server. All should have been delivered."""
         for node in self._world.nodes:
             for disk in node.disks:
                 for path in (node.root / disk / "async_pending").glob("*/*"):

@@ -1,7 +1,8 @@
-"""What goes wrong in a run, and when: all of it by seed.
+"""The faults of a run. The seed determines which faults occur, and when.
 
-What destroys copies for good (a disk emptied, bits flipped, a file cut short) strikes one disk only, the victim: an
-acknowledged write is on two devices at least. Everything else may strike anybody, at any time, at once.
+Faults that destroy replicas permanently (an emptied drive, flipped bits, a truncated file) affect only one drive, the
+victim, because an acknowledged write is on at least two drives. All other faults can affect any node at any time, and
+can overlap.
 """
 
 from __future__ import annotations
@@ -18,11 +19,14 @@ from tests.sim.world import World
 
 Fault = Callable[[], object]
 _WEIGHTS = {"daemon pass": 6, "power cut": 2}
-"""How often something happens, where that is not 1."""
+"""The relative frequency of each fault. The default is 1."""
 
 
 class Faults:
-    """write: has a client write something, now."""
+    """Injects the faults.
+
+    write: Makes a client write an object immediately.
+    """
 
     def __init__(self, world: World, write: Callable[[], Write]) -> None:
         self._world = world
@@ -54,7 +58,7 @@ class Faults:
         }
 
     def run(self, count: int, pause_s: float) -> None:
-        """So many faults, begun one after the other; they may last longer. Returns when all are over."""
+        """Starts `count` faults one after another; they may overlap. Returns when all have ended."""
         names = list(self.kinds)
         weights = [self.weights.get(name, 1) for name in names]
         begun = []
@@ -83,7 +87,7 @@ class Faults:
         node.start()
 
     def blackout(self) -> None:
-        """The power of the whole room."""
+        """Cuts the power of all nodes."""
         for node in self._world.nodes:
             node.crash(has_power_cut=True)
         self._while()
@@ -100,14 +104,14 @@ class Faults:
         node.restart_daemons()
 
     def bring_home_and_black_out(self) -> None:
-        """Only handoffs have some objects; they bring them home, and the room loses its power."""
+        """Lets handoffs replicate objects that only they have to the primaries, then cuts the power of all nodes."""
         self._lend_and_lose()
         for node in self._world.nodes:
             node.run_pass("object-replicator")
         self.blackout()
 
     def kill_rsync(self) -> None:
-        """In mid-transfer, if a pass of the replicators has one under way: on the sender's side, or the receiver's."""
+        """Kills rsync on the sender or the receiver during a replicator pass, if a transfer is in progress."""
         node = self._node()
         begun = [
             eventlet.spawn(node.run_pass, self._chance.choice(("object-replicator", "container-replicator")))
@@ -151,7 +155,7 @@ class Faults:
         self._block(self.all_about(self._chance.choice(self._places())))
 
     def _two_cut_off(self) -> None:
-        """What is written meanwhile is on one primary of most partitions, and lent to others."""
+        """Isolates two nodes. For most partitions, writes then reach one primary and otherwise go to handoffs."""
         nodes = self._chance.sample(self._world.nodes, 2)
         self._block([pair for node in nodes for pair in self.all_about(node.name)])
 
@@ -165,7 +169,7 @@ class Faults:
         self._block([pair for a in places[:cut] for b in places[cut:] for pair in ((a, b), (b, a))])
 
     def _swizzle(self) -> None:
-        """Cut the nodes off one by one, and give them back in another order."""
+        """Isolates the nodes one by one, and reconnects them in a different order."""
         names = [node.name for node in self._world.nodes]
         groups = {name: self.all_about(name) for name in names}
         self._chance.shuffle(names)
@@ -186,7 +190,7 @@ class Faults:
             chance.choice((0, 0.1, 0.5)),
         )
 
-    # Disks
+    # Drives
 
     def _disk_errors(self) -> None:
         node = self._node()
@@ -195,7 +199,7 @@ class Faults:
         node.error_rate = 0.0
 
     def _empty(self) -> None:
-        """Not while rows may be known to nobody else: see _lend_and_lose()."""
+        """Empties the victim drive, unless it may hold the only copy of a row (see _lend_and_lose())."""
         for name in ("object-updater", "container-replicator", "account-replicator"):
             counts = self.victim.run_pass(name)
             if counts.get("failures") or not self.victim.is_up:
@@ -205,19 +209,20 @@ class Faults:
             self.victim.empty(self.victim_disk)
 
     def _lend_and_lose(self) -> None:
-        """Writes go to the victim and to handoffs; then the victim loses its objects, and only handoffs have them.
+        """Writes to the victim and to handoffs, then removes those objects from the victim, so only handoffs have them.
 
-        Its databases and waiting rows stay: where the only two who knew of a row were this disk's object server and its
-        container, a listing cannot be whole again (doc/known-limits.md)."""
+        The victim keeps its databases and queued updates. If a row is known only to this drive's object server and
+        container database, the listing cannot be repaired after their loss (doc/known-limits.md).
+        """
         nodes = [node for node in self._world.nodes if node is not self.victim]
         away = self._chance.sample(nodes, 2)
         pairs = [pair for node in away for pair in self.all_about(node.name)]
         self._world.network.blocked.update(pairs)
-        # Only what was acknowledged: the row of a write that nobody was promised would outlive its only copy.
+        # Only acknowledged writes are lost. The row of an unacknowledged write would outlive its only replica.
         known = [write for write in [self._write() for _ in range(6)] if write.fate is Fate.ACKNOWLEDGED]
         for write in known:
             self.victim.lose_object(self.victim_disk, write.timestamp)
-        # Handoffs that reach nobody must keep what they have.
+        # Handoffs that cannot reach any primary must keep their replicas.
         pairs += self.all_about(self.victim.name)
         self._world.network.blocked.update(pairs)
         for node in nodes:
@@ -237,7 +242,7 @@ class Faults:
     # Rings and daemons
 
     def _change_ring(self) -> None:
-        """Another weight for one disk; some hear of it at once, others not before the end."""
+        """Changes the weight of one drive. Some nodes get the new rings immediately, and the others only at the end."""
         world = self._world
         number = self._chance.randrange(len(world.builders["object"].devices))
         weight = self._chance.choice((0.0, 50.0, 300.0))

@@ -1,7 +1,7 @@
-"""Faults of the deep mix: each sets up a case in which one mistake of objstore's would be seen, and which chance rarely
-makes (tests/sim/mutations.py says which mistakes).
+"""The faults of the mix `deep`. Each sets up a case that would expose one specific bug and that random faults rarely
+produce. tests/sim/mutations.py lists those bugs.
 
-They are apart from faults.py, so that the seeds of the plain mix go on to mean what they meant.
+They are separate from faults.py so that the seeds of the mix `plain` keep producing the same runs.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from tests.sim.world import World
 _READS = 8
 _WRITES = 5
 _ROWS_SAFE_S = 10.0
-"""Longer than a handoff keeps what was named so lately that its row may be unsafe."""
+"""Longer than the time for which a handoff keeps a new object whose container row may not be durable yet."""
 _NAMES = 12
-"""Of containers to choose from."""
+"""The number of container names to choose from."""
 
 
 _WEIGHT = 3
@@ -44,7 +44,7 @@ class Losses:
         self.weights = dict.fromkeys(self.kinds, _WEIGHT)
 
     def _rot(self) -> None:
-        """A file decays, and clients read that object before any auditor does."""
+        """Corrupts a file, and has clients read that object before any auditor does."""
         damaged = self._faults.flip()
         if damaged is None:
             return
@@ -54,13 +54,13 @@ class Losses:
                     self._clients.get_again(f"{ACCOUNT}/{container}/{name}", _READS)
 
     def _write_and_black_out(self) -> None:
-        """The room loses its power the moment some writes were acknowledged."""
+        """Cuts the power of all nodes immediately after some writes were acknowledged."""
         for _ in range(_WRITES):
             self._clients.put()
         self._faults.blackout()
 
     def _kill_in_mid_write(self) -> None:
-        """All object servers, while they write the same object: perhaps after its name, and before its row."""
+        """Kills all object servers during a write, possibly between the object's commit and its container update."""
         for _ in range(_WRITES):
             writing = eventlet.spawn(self._clients.put)
             eventlet.sleep(HOST.random.uniform(0.0, 0.03))
@@ -69,7 +69,7 @@ class Losses:
             writing.wait()
 
     def _freeze_containers(self) -> None:
-        """No container server takes a row: object servers have to keep them."""
+        """Freezes all container servers, so that the object servers must queue their updates."""
         network = self._world.network
         names = {node.processes["container"].name for node in self._world.nodes if node.is_up}
         network.frozen |= names
@@ -78,7 +78,7 @@ class Losses:
         network.frozen -= names
 
     def _lend_and_lose_object(self) -> None:
-        """An object is stored on the victim and on handoffs."""
+        """Stores an object on the victim and on handoffs."""
         paths = [(container, name) for container in CONTAINERS for name in OBJECTS]
         for container, name in HOST.random.sample(paths, len(paths)):
             homes = self._homes("object", container, name)
@@ -93,7 +93,7 @@ class Losses:
             HOST.trace(f"{self._faults.victim.name} loses {path}")
 
     def _lend_and_lose_database(self) -> None:
-        """A container is made on the victim and on handoffs."""
+        """Creates a container on the victim and on handoffs."""
         for name in (f"l{number}" for number in range(_NAMES)):
             homes = self._homes("container", name)
             if homes and name not in self._clients.churned:
@@ -108,8 +108,11 @@ class Losses:
             HOST.trace(f"{self._faults.victim.name} loses {name}")
 
     def _lend_and_lose(self, homes: set[str], write_and_lose: Callable[[], None], kind: str) -> None:
-        """What is written is lost by the victim, and only handoffs have it, that reach nobody: they must keep what they
-        have. homes: addresses."""
+        """Makes the victim lose a write. The handoffs then have the only copies and reach no primary, so they must keep
+        them.
+
+        homes: The addresses of the primaries.
+        """
         world, victim = self._world, self._faults.victim
         away = [node for node in world.nodes if node.ip in homes and node is not victim]
         pairs = [pair for node in away for pair in self._faults.all_about(node.name)]
@@ -125,8 +128,11 @@ class Losses:
         world.network.blocked.difference_update(pairs)
 
     def _homes(self, kind: str, *names: str) -> set[str]:
-        """The addresses of the nodes that something belongs on, if the victim's disk is among them, no other disk of
-        the victim is, and there are more nodes; else nothing."""
+        """Returns the addresses of the primary nodes of a container or object.
+
+        The result is empty unless the victim drive is a primary, no other drive of its node is, and some node is not a
+        primary.
+        """
         ring, victim = self._world.ring(kind), self._faults.victim
         primaries = ring.primaries(ring.partition(self._world.secrets.digest("AUTH_a", *names)))
         homes = {node.device.ip for node in primaries}

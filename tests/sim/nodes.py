@@ -1,4 +1,4 @@
-"""A storage node: its disks, the servers and daemons that run on it, and the ways in which it can fail."""
+"""A simulated storage node: its drives, its servers and daemons, and the ways in which it can fail."""
 
 from __future__ import annotations
 
@@ -55,15 +55,15 @@ DAEMONS = (
 )
 REPLICATORS = ("account-replicator", "container-replicator", "object-replicator")
 _TRANSPORT = ("rsync", "rsyncd")
-"""Processes beside those, of which rsync.py makes use."""
+"""The additional processes that rsync.py uses."""
 RECONCILER = "container-reconciler"
 _PASSES = {name: installed().load(DAEMON_GROUP, name) for name in (*DAEMONS, RECONCILER)}
-"""Loaded here, not when they first run: every run shall begin with the same modules in memory."""
+"""The daemons are loaded at import time, so that every run starts with the same modules in memory."""
 PROXY_SETTINGS = {"account_autocreate": "yes", "allow_account_management": "yes", "sorting_method": "shuffle"}
 
 
 class Node:
-    """name: also of its directory in the world. disks: names of its devices."""
+    """A storage node. Its `name` is also the name of its directory, and `disks` holds the names of its drives."""
 
     def __init__(self, world: Path, number: int, disks: list[str], network: Network, store: Store) -> None:
         self.store = store
@@ -92,7 +92,7 @@ class Node:
             SimFs.shadow.all_synced(str(self.root / disk))
         self.swift_dir.mkdir()
 
-    # Life and death
+    # Starting and stopping
 
     @property
     def is_up(self) -> bool:
@@ -112,7 +112,7 @@ class Node:
         self._passes = {}
 
     def restart_server(self, kind: str) -> None:
-        """kill -9 of one server; its service manager starts it again."""
+        """Simulates kill -9 of one server, and its restart by the service manager."""
         with self._turn:
             if self.is_up:
                 self._replace(kind)
@@ -125,7 +125,7 @@ class Node:
                 self._passes = {}
 
     def end_transfers(self) -> None:
-        """Whatever rsync is about here, on either side, ends."""
+        """Kills all rsync senders and receivers on this node."""
         with self._turn:
             if self.is_up:
                 for kind in _TRANSPORT:
@@ -137,7 +137,7 @@ class Node:
         self.processes[kind] = Process(f"{self.name}/{kind}#{self._incarnation}", self, self.skew_s)
 
     def crash(self, *, has_power_cut: bool) -> None:
-        """Everything on the node ends at once; with a power cut its disks keep what was synced."""
+        """Kills all processes of the node at once. After a power cut, only synced data is certain to survive."""
         with self._turn:
             self._crash(has_power_cut)
 
@@ -174,20 +174,20 @@ class Node:
         )
         self._network.servers[self.ip, port] = SimServer(_traced(app, f"{self.name}/{kind}"), self.processes[kind])
 
-    # Disks
+    # Drives
 
     def disk_fails(self, kind: str) -> bool:
         return bool(self.error_rate) and kind != "sync" and HOST.random.random() < self.error_rate
 
     def empty(self, disk: str) -> None:
-        """The disk is replaced by a new one, under running servers."""
+        """Replaces the drive with an empty one while the servers are running."""
         path = self.root / disk
         os.rename(path, self.root.parent / f"removed-{disk}-{HOST.random.randrange(1 << 30)}")
         path.mkdir()
         SimFs.shadow.all_synced(str(path))
 
     def saved(self) -> Path:
-        """A copy of all its disks, as they are."""
+        """Copies the current contents of all drives, and returns the directory of the copy."""
         target = self.root.parent / f"saved-{HOST.random.randrange(1 << 30)}"
         shutil.copytree(self.root, target)
         for disk in self.disks:
@@ -195,18 +195,18 @@ class Node:
         return target
 
     def restore(self, saved: Path) -> None:
-        """What saved() has made takes the place of its disks, while the node is down."""
+        """Replaces the drives with a copy from saved(). The node must be down."""
         self.root.rename(self.root.parent / f"replaced-{saved.name}")
         saved.rename(self.root)
         for disk in self.disks:
             SimFs.shadow.all_synced(str(self.root / disk))
 
     def lose_object(self, disk: str, timestamp: Timestamp) -> None:
-        """The file of one upload is gone for good, and with it the digests that knew it."""
+        """Permanently removes the file of one upload, and the cached hashes that cover it."""
         self.store.lose(self.root / disk, timestamp)
 
     def lose_database(self, disk: str, kind: str, hash_hex: str) -> None:
-        """A container's (or account's) directory is gone for good."""
+        """Permanently removes the directory of a container or account database."""
         for path in (self.root / disk / f"{kind}s").glob(f"*/*/{hash_hex}"):
             shutil.rmtree(path)
             SimFs.shadow.directory_synced(str(path.parent))
@@ -217,7 +217,7 @@ class Node:
     # Daemons
 
     def run_pass(self, name: str) -> dict[str, int]:
-        """One pass of a daemon over everything; its counts. Nothing while the node is down, or the daemon is at one."""
+        """Runs one full pass of a daemon and returns its counts, or {} if the node is down or a pass is running."""
         if not self.is_up or name in self._running:
             return {}
         self._running.add(name)
@@ -261,7 +261,7 @@ class Node:
 
 
 def _traced(app: Any, name: str) -> Any:
-    """Every request of a server and its answer stand in the trace."""
+    """Wraps a server so that every request and response is recorded in the trace."""
 
     def traced(environ: dict[str, Any], start_response: Any) -> Any:
         what = f"{name} {environ['REQUEST_METHOD']} {environ['PATH_INFO']} {environ.get('HTTP_X_TIMESTAMP', '')}"

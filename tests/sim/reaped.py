@@ -1,7 +1,7 @@
-"""Accounts that clients delete with all that is in them: in the end nothing of them may be left to be read.
+"""Deletion of accounts that still have contents. At the end of a run, none of their data may be readable.
 
-Only what was acknowledged is judged: the objects of an account whose deletion was acknowledged are gone, from clients
-and from every disk, and so are its containers.
+Only acknowledged deletions are checked. The objects of such an account must be gone, both for clients and from every
+drive, and so must its containers.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ _OBJECTS = ("o0", "o1", "o2")
 
 
 class Reaped:
-    """deleted: accounts whose deletion was acknowledged."""
+    """Creates, deletes and checks accounts.
+
+    deleted: The accounts whose deletion was acknowledged.
+    """
 
     def __init__(self, world: World, clients: Clients) -> None:
         self._world = world
@@ -27,8 +30,7 @@ class Reaped:
         self.deleted: list[str] = []
 
     def make_and_delete(self) -> None:
-        """An account with two containers and some objects, and its end. Nothing is deleted where not all of it could be
-        made."""
+        """Creates an account with two containers and some objects, and deletes it if all of them were created."""
         account = f"AUTH_gone{self._count}"
         self._count += 1
         paths = [f"/v1/{account}/{container}" for container in _CONTAINERS]

@@ -1,4 +1,6 @@
-"""One run: a seed makes a world, clients and faults; then all heals, the daemons have their rounds, and is it true?"""
+"""One run. The seed generates a cluster, clients and faults; then the faults end, the daemons run, and the invariants
+are checked.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +37,12 @@ from tests.support.memory_files import MEMORY, has_attributes
 
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script}
-"""Mixes that judge what clients are told, and what these do."""
+"""The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = ("plain", "deep", "accounts", "rsync", "policies", *JUDGED)
 _PAUSE_S = 61.0
-"""Longer than a proxy leaves a failing node alone, and than rings go unread."""
+"""Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
 _OVERLOAD = 10.0
-"""As in the cluster's own plans, no node has two copies of a partition: else one node would be a majority."""
+"""As in the cluster's own plans, no node gets two replicas of a partition. Otherwise one node would be a majority."""
 
 
 @dataclass
@@ -49,15 +51,15 @@ class Outcome:
     problems: list[str] = field(default_factory=list)
     trace: list[str] = field(default_factory=list)
     kinds: list[str] = field(default_factory=list)
-    """Of violations, one for each."""
+    """The kind of each violation."""
     unanswered: int = 0
-    """Of the mix `reads`: requests without an answer that says anything."""
+    """In the mix `reads`, the number of requests whose outcome is unknown."""
     rounds: int = 0
     writes: int = 0
 
 
 class _Watchful(logging.Handler):
-    """Log lines are part of the trace. A traceback in them is a bug (but for a failing disk's)."""
+    """Adds log lines to the trace. A logged traceback counts as a bug, unless a failing drive caused it."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__(logging.INFO)
@@ -84,8 +86,14 @@ def run_seed(
     faults: int = 9,
     troubles: Sequence[str] = (),
 ) -> Outcome:
-    """memory: a directory, best on a memory file system. keeps: leave the world's files there, to be looked at. mix: of
-    MIXES. troubles: of the mix `reads`, whose clients and faults have no other numbers. engine: of STORES."""
+    """Runs one seed.
+
+    memory: The directory for the nodes' files, preferably on a memory file system.
+    keeps: Keep those files for inspection.
+    mix: One of MIXES.
+    engine: A key of STORES.
+    troubles: The faults of the mix `reads`, which ignores `clients`, `requests` and `faults`.
+    """
     HOST.begin(seed)
     outcome = Outcome(seed)
     SimFs.shadow = Shadow(holds=not is_memory(memory))
@@ -157,15 +165,15 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
 
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
-    SERVER_SETTINGS["container"]["report_interval"] = "30"  # Nobody looks at the counts of the account.
+    SERVER_SETTINGS["container"]["report_interval"] = "30"  # No check reads the account's totals.
     if "moved" not in names and script is not moving.script:
-        backfill.RING_KNOWN_S = 0.0  # The rings stay as they are: nobody has to wait until all know them.
+        backfill.RING_KNOWN_S = 0.0  # The rings do not change, so backfill need not wait for them to propagate.
     for builder in world.builders.values():
         builder.set_overload(_OVERLOAD)
     world.start("strong")
     for node in world.nodes:
         for name in REPLICATORS:
-            node.run_pass(name)  # Which marks its disks.
+            node.run_pass(name)  # The first pass records the sync state of the node's drives.
     if script is moving.script:
         operations = _converse_during_change(world, outcome, names)
     else:
@@ -196,12 +204,12 @@ def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str]
 
 
 def is_memory(directory: Path) -> bool:
-    """Whether files there have extended attributes, and inode numbers are never used twice."""
+    """Returns whether files in the directory have extended attributes and never reuse inode numbers."""
     return directory == MEMORY and has_attributes(directory)
 
 
 def _round(world: World, number: int) -> None:
-    """Auditors read everything: they come in the first round and in every third."""
+    """Runs each daemon once on every node. Auditors read everything, so they run only in rounds 0, 3 and 6."""
     for name in (*DAEMONS, RECONCILER) if world.policy_count > 1 else DAEMONS:
         if name.endswith("auditor") and number % 3:
             continue

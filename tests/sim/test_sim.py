@@ -1,6 +1,6 @@
-"""The simulator itself: many seeds are fine, one seed is always the same, and what is broken on purpose is noticed.
+"""Tests that run the simulator: many seeds pass, a seed is reproducible, and deliberate bugs are detected.
 
-A run wants a process that has not seen the real clock (tests/sim/host.py): each test starts one.
+A run needs a process that has not used the real clock (tests/sim/host.py), so each test starts one.
 """
 
 import re
@@ -14,8 +14,9 @@ ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
 
 CAUGHT_BY = {mutation: ("plain", "1..40") for mutation in ("no fsync", "tombstones forgotten", "oldest wins")}
-"""Mutations, and the mix and seeds among which the first that notices ends the search: many, as each change of the
-program moves what a seed does."""
+"""The mix and the seeds that detect each mutation. The search stops at the first failure. The ranges are wide because
+every change to objstore changes what a seed does.
+"""
 CAUGHT_BY_MORE = {
     "lost on the way": ("plain", "1..20"),
     "last row wins": ("plain", "1..20"),
@@ -30,21 +31,21 @@ CAUGHT_BY_MORE = {
     "never told again": ("deep", "1..20"),
     "deleted before it was moved": ("policies", "1..20"),
 }
-"""Others, not always tried."""
+"""More mutations, which only the long tests try."""
 FOUND = {
-    ("plain", 66): "a lent server that stores a PUT of which the client hears 503 knew of no container server to tell",
+    ("plain", 66): "a handoff stored a PUT that failed with 503, and had no container server to update",
     (
         "plain",
         73,
-    ): "the container servers of those lost after the footers were told by nobody when the client heard 503",
-    ("deep", 95): "a server killed between an object's name and its row told nobody, ever",
-    ("policies", 1): "a database that was brought, and vanished with its disk, was an unexpected error",
+    ): "after a 503, no server sent the container updates of the replicas that were lost after the footers",
+    ("deep", 95): "a server that was killed after an object's commit never sent the container update",
+    ("policies", 1): "a replicated database that vanished with its drive caused an unexpected error",
 }
-"""Seeds that found something, and what."""
+"""The seeds that found a bug, and the bug that each found."""
 
 
 READS = dict.fromkeys(("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "2"), "1..8")
-"""Faults with which no answer may miss an acknowledged write, and seeds."""
+"""The faults under which no response may miss an acknowledged write, and the seeds to run."""
 PROMISE_CAUGHT_BY = {
     "one answer": "killed,clocks",
     "clocks trusted": "clocks",
@@ -57,9 +58,9 @@ PROMISE_CAUGHT_BY = {
     "a quorum less": "busy",
     "old rings trusted": "left-behind",
 }
-"""Mutations of what makes reads miss nothing, and the faults with which clients hear of it."""
+"""Mutations of the strong consistency protocol, and the faults that make each visible to clients."""
 RACE_CAUGHT_BY = {"nothing withdrawn": "busy,clocks"}
-"""The same, of those that show only where all write one object."""
+"""The same, for mutations that are visible only when all clients write one object."""
 MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
 

@@ -1,4 +1,4 @@
-"""The simulated cluster: nodes and their disks, rings, proxies, the network between them."""
+"""The simulated cluster: nodes and their drives, rings, proxies, and the network between them."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SKEWS_S = (0.0, 0.0, 0.4, -0.7, 2.5)
 
 
 class Proxy:
-    """A proxy server's process, called without a socket on its client's side."""
+    """The process of a proxy server. Clients call it directly, without a socket."""
 
     def __init__(self, name: str, swift_dir: Path, skew_s: float) -> None:
         self.name = name
@@ -47,8 +47,13 @@ class Proxy:
 
 
 class World:
-    """root: an empty directory on a memory file system. policy_count: the first so many of POLICIES are there. skews_s:
-    by which clocks may be wrong. engine: the storage engine of every policy, as a key of STORES."""
+    """A simulated cluster.
+
+    root: An empty directory on a memory file system.
+    policy_count: The number of POLICIES that are configured, starting with the first.
+    skews_s: The possible offsets of the clocks.
+    engine: The storage engine of every policy, as a key of STORES.
+    """
 
     def __init__(
         self, root: Path, policy_count: int = 1, skews_s: Sequence[float] = SKEWS_S, engine: str = "files"
@@ -101,10 +106,11 @@ class World:
         self.secrets, self.policies = cluster.secrets, cluster.policies
 
     def rebalance(self, *, lists_moves: bool = False, has_arrived: bool = False) -> None:
-        """Make new rings of the builders, to be pushed.
+        """Builds new rings from the builders, without pushing them.
 
-        lists_moves: as the holder writes rings; otherwise as objstore-ring-builder does.
-        has_arrived: the moves of the previous rings are complete."""
+        lists_moves: List the moves, as the ring coordinator does and objstore-ring-builder does not.
+        has_arrived: The moves of the previous rings are complete.
+        """
         for kind, builder in self.builders.items():
             builder.rebalance(now_s=0, seed=HOST.random.getrandbits(32))
             ring = builder.to_ring()
@@ -114,7 +120,7 @@ class World:
             save(ring, self.root / f"{kind}.ring.gz")
 
     def push_rings(self, name: str) -> None:
-        """Give one node or proxy the newest rings. It looks for them now and then."""
+        """Copies the newest rings to one node or proxy, which checks for new rings periodically."""
         for kind in self.builders:
             target = self.directories[name] / f"{kind}.ring.gz"
             temporary = target.with_suffix(".new")
@@ -122,14 +128,14 @@ class World:
             temporary.rename(target)
 
     def ring(self, kind: str) -> Ring:
-        """The newest."""
+        """Returns the newest ring of a kind."""
         return load(self.root / f"{kind}.ring.gz")
 
     def node(self, name: str) -> Node:
         return next(node for node in self.nodes if node.name == name)
 
     def heal(self) -> None:
-        """No more faults: everybody is up, reachable, of one time and one ring."""
+        """Ends the faults: all nodes and proxies are running and reachable, and have the same rings."""
         self.network.heal()
         for name in self.directories:
             self.push_rings(name)

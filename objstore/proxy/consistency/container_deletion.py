@@ -79,7 +79,7 @@ class ContainerDeletions:
                 return write_response(write)
             after = self._infos.container_with_rows(request.environ, account, container)
             if write.status == HTTPStatus.CONFLICT and not is_done and after.exists and not after.was_deleted:
-                # The replicas that were read rejected the DELETE, and have not heard from the one that applied it.
+                # The replicas that were read rejected the DELETE, and have not synced with the one that applied it.
                 break
             if not (after.exists and after.was_deleted):
                 # A repeated DELETE gets 404 if an earlier attempt succeeded.

@@ -64,7 +64,7 @@ def of_headers(
 def check_grantees(call: S3Call, wanted: Grants, current: Grants | None) -> None:
     """Raises S3Error for a new grant to an unknown account: the access would go to any account that gets this name.
 
-    An account is known if it has users or storage. Anonymous clients are not told which accounts exist."""
+    An account is known if it has users or storage. Anonymous clients cannot learn which accounts exist."""
     if call.signed is None:
         return
     key = call.signed.key
