@@ -142,7 +142,7 @@ def add(
     zone: The result of zone_of(), or the zone for the node's first drive.
     weight: The drive's relative weight, or None for the cluster's usual weighting.
     """
-    look = rings.look(node, new=drive)
+    look = rings.inspect_drives(node, new=drive)
     new = NewDrive(drive, weight or _weight(rings, node, look))
     return ResolvedChange(
         AddDrives(node, zone[1], (new,), zone[0]),
@@ -164,7 +164,7 @@ def replace(
     """
     return ResolvedChange(
         ReplaceDrive(node, drive, by, is_lost),
-        rings.look(node, new=by).usage.merged_with(rings.usage()),
+        rings.inspect_drives(node, new=by).usage.merged_with(rings.usage()),
         lambda: rings.prepare(node, by, may_have_data=may_have_data),
     )
 

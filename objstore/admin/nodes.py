@@ -80,7 +80,7 @@ class LocalNodes:
 
     def new_token(self) -> JoinToken:
         client = self._client()
-        token = JoinToken(client.new_token(), str(client.holder))
+        token = JoinToken(client.new_token(), str(client.coordinator))
         self._note("node", "token")
         return token
 

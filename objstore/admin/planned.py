@@ -87,14 +87,14 @@ class RemoteChange:
         return self.console.address
 
     def plan(self) -> PlannedChange:
-        return self.console.ask(_planned, "POST", "drive-plans", fields=self.request.to_json())
+        return self.console.request(_planned, "POST", "drive-plans", fields=self.request.to_json())
 
     def prepare(self) -> None:
         """Does nothing, because the console prepares the drive before it applies the change."""
 
     def apply(self, version: int) -> int:
         fields = {**self.request.to_json(), "version": version}
-        return self.console.ask(lambda response: response.number("version"), "POST", "drive-changes", fields=fields)
+        return self.console.request(lambda response: response.number("version"), "POST", "drive-changes", fields=fields)
 
 
 def _planned(response: Fields) -> PlannedChange:

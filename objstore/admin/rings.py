@@ -113,13 +113,13 @@ class RingAdmin:
         role = f"{kind}-server"
         return next((each for each in self._with_removed if (each.node, each.role) == (node.name, role)), None)
 
-    def look(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> DriveInspection:
+    def inspect_drives(self, node: NodeAddress, held: Iterable[str] = (), new: str = "") -> DriveInspection:
         """Inspects drives of a node, through its agent if it is remote. LocalDrives describes `held` and `new`."""
         local = self._local_drives(node)
         if local is not None:
-            return local.look(list(held), new)
+            return local.inspect(list(held), new)
         client, member = self._remote(node)
-        return client.look(member, list(held), new)
+        return client.inspect_drives(member, list(held), new)
 
     def left_on(self, node: NodeAddress, drives: Iterable[str]) -> int | None:
         """Returns the number of partitions and container rows that remain on the drives, or None if a drive is
@@ -128,7 +128,7 @@ class RingAdmin:
         Raises DriveUnreachable if the node cannot be queried.
         """
         try:
-            return self.look(node, drives).left
+            return self.inspect_drives(node, drives).left
         except (DomainError, OSError) as error:
             raise DriveUnreachable(
                 f"{error}; cannot inspect the drives of {node.name}; if the node is permanently lost, add --lost"

@@ -65,6 +65,6 @@ class InSyncReplicas:
         return found if self._slots is None or len(self._pair) == 2 else found - self._slots.pair
 
     @property
-    def seats(self) -> Set[int]:
+    def slots(self) -> Set[int]:
         """The replica slots of those members."""
         return self.indexes if self._slots is None else self._slots.touched(self.indexes)

@@ -99,7 +99,7 @@ class WriteQuorum:
         self.success_count = 0
         self._held: dict[int, int] = {}
 
-    def vote(self, slot: int, status: int, *, is_primary: bool = True, has_vote: bool = True) -> None:
+    def record(self, slot: int, status: int, *, is_primary: bool = True, has_vote: bool = True) -> None:
         """Records the final status of a slot's replica.
 
         A success is kept. A later status replaces any other, except that a handoff's 404 does not replace a primary's

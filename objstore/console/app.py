@@ -130,7 +130,7 @@ class ConsoleApp:
     def _administer(
         self, request: management.Request, handler: Callable[[AdminRequest], object], name: str
     ) -> management.Response:
-        caller = self._callers.who(request.environ)
+        caller = self._callers.authenticate(request.environ)
         if caller.status != HTTPStatus.OK:
             return _error_response(caller.status, "expected a valid token in X-Auth-Token")
         if not caller.is_administrator:

@@ -46,7 +46,7 @@ class ConsoleAuthenticator:
         # A plain 200 takes the place of the proxy. A request that reaches it was not refused by any filter.
         self._pipeline: WSGIApp = load_filters(proxy, names, response_of(HTTPStatus.OK, {}))
 
-    def who(self, environ: Environ) -> ConsoleUser:
+    def authenticate(self, environ: Environ) -> ConsoleUser:
         """Authenticates a request to the console without modifying its environ."""
         subrequest = {key: environ[key] for key in _OF_THE_REQUEST if key in environ}
         subrequest |= {"REQUEST_METHOD": "GET", "PATH_INFO": "/", "QUERY_STRING": ""}

@@ -101,7 +101,7 @@ class ShardUpkeep:
         ring = self.ring()
         partition = ring.partition(self.secrets.digest(*path.split("/")))
         headers = [*headers, ("X-Timestamp", self.clock.now().internal), ("Content-Type", "application/json")]
-        replies = self.calls.ask_all(ring.members(partition), method, quoted(f"/{partition}/{path}"), headers, body)
+        replies = self.calls.request_all(ring.members(partition), method, quoted(f"/{partition}/{path}"), headers, body)
         return [reply.status if isinstance(reply, Reply) else 0 for reply in replies]
 
 

@@ -135,7 +135,7 @@ class DatabaseAuditor:
         """Rebuilds damaged indexes from the rows, and quarantines the database if any damage remains."""
         if path == database.current():
             # An open handle may have cached old pages, but the state on disk is what matters.
-            database.look(self.databases.handles.forget, path)
+            database.read_in_thread(self.databases.handles.forget, path)
             left = database.write(lambda connection: reindex(connection, self.databases.kind))
             if not left:
                 self.logger.error("path=%r reason=%r: rebuilt a damaged index", path, damage)

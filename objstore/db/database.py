@@ -154,13 +154,13 @@ class Database:
 
     def files(self) -> list[str]:
         """Calls Location.files() in a thread of the drive."""
-        return self.look(self.location.files)
+        return self.read_in_thread(self.location.files)
 
     def current(self) -> str | None:
         """Calls Location.current() in a thread of the drive."""
-        return self.look(self.location.current)
+        return self.read_in_thread(self.location.current)
 
-    def look(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def read_in_thread(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Calls a function that only reads from the database's drive, in one of the drive's threads."""
         with disk_errors(self.location.device):
             return self.shared.threads.read_short(self.location.device_path, function, *args, **kwargs)
@@ -178,7 +178,9 @@ class Database:
         may_be_old = True
         while True:
             try:
-                return self._retry_in_thread(partial(self._read, function, path, fresh, may_be_old), self.look)
+                return self._retry_in_thread(
+                    partial(self._read, function, path, fresh, may_be_old), self.read_in_thread
+                )
             except _NeedsWrite as needed:
                 is_old = needed.is_old
             finally:
@@ -198,7 +200,9 @@ class Database:
         """
         shared, location = self.shared, self.location
         with shared.writers.held(location.directory, timeout_s), disk_errors(location.device):
-            handle, pending_data = self._retry_on_lock_conflict(lambda: self._begun_with_pending(timeout_s), timeout_s)
+            handle, pending_data = self._retry_on_lock_conflict(
+                lambda: self._begin_write_with_pending(timeout_s), timeout_s
+            )
             try:
                 # If the caller is killed, the handle stays with the thread that still uses it.
                 value, skipped = shared.threads.run(
@@ -225,7 +229,7 @@ class Database:
 
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merges the pending rows."""
-        if self.look(pending.size, self.location.pending_path):
+        if self.read_in_thread(pending.size, self.location.pending_path):
             self.write(lambda connection: None, timeout_s=timeout_s)
 
     def create(self, initialize: Callable[[sqlite3.Connection], None]) -> bool:
@@ -254,7 +258,7 @@ class Database:
                 location.note_change()
 
         def try_once() -> T:
-            handle = self._begun(timeout_s) if self.exists else None
+            handle = self._begin_write(timeout_s) if self.exists else None
             try:
                 with shared.gates.held(location.directory, timeout_s):
                     return shared.threads.run(location.device_path, run)
@@ -313,7 +317,7 @@ class Database:
         if isinstance(error, sqlite3.Error):
             if is_corrupt(error):
                 return self.quarantine(path, str(error))
-            if is_missing(error) and not self.look(_exists, path):
+            if is_missing(error) and not self.read_in_thread(_exists, path):
                 return NotFound(self.location.hash)
             if is_write_failure(error):
                 return InsufficientStorage(self.location.device, f"{path}: {error}")
@@ -325,14 +329,14 @@ class Database:
         except LockTimeout:
             return  # Another writer is active, so the reader uses the committed state.
 
-    def _begun(self, timeout_s: float) -> Handle:
+    def _begin_write(self, timeout_s: float) -> Handle:
         """Returns a handle of the current file with an open write transaction."""
         threads, path = self.shared.threads, self.location.device_path
         return self._retry_in_thread(self._begin, lambda begin: threads.run_short(path, begin), timeout_s)
 
-    def _begun_with_pending(self, timeout_s: float) -> tuple[Handle, bytes]:
-        """Returns the handle of _begun() and the contents of the pending file."""
-        handle = self._begun(timeout_s)
+    def _begin_write_with_pending(self, timeout_s: float) -> tuple[Handle, bytes]:
+        """Returns the handle of _begin_write() and the contents of the pending file."""
+        handle = self._begin_write(timeout_s)
         try:
             return handle, self._pending(min(timeout_s, GIVE_WAY_S))
         except BaseException:
@@ -357,7 +361,11 @@ class Database:
     def _pending(self, timeout_s: float) -> bytes:
         """Reads the pending file. The caller holds SQLite's lock, so no other writer can merge the rows meanwhile."""
         path = self.location.pending_path
-        return self._with_pending_lock(lambda: pending.read(path), timeout_s) if self.look(pending.size, path) else b""
+        return (
+            self._with_pending_lock(lambda: pending.read(path), timeout_s)
+            if self.read_in_thread(pending.size, path)
+            else b""
+        )
 
     def _forget(self, merged: bytes) -> None:
         """Removes committed rows from the pending file. If that fails, they are merged again, which is harmless."""

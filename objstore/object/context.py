@@ -63,7 +63,7 @@ class ObjectContext:
         """Returns the engine of an object's policy."""
         return self.engines[address.policy_index]
 
-    def vote(self, address: ObjectAddress) -> dict[str, str]:
+    def sync_headers(self, address: ObjectAddress) -> dict[str, str]:
         """Returns the header that marks this replica as stale, or {} if it is in sync.
 
         The caller must call it before reading the object. A replica that becomes in sync in between must not vouch for
@@ -75,12 +75,12 @@ class ObjectContext:
         return {} if is_in_sync else STALE_HEADERS
 
     def stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        """Returns vote() and the object with its body closed, in one call to the drive. Raises the errors of
+        """Returns sync_headers() and the object with its body closed, in one call to the drive. Raises the errors of
         Engine.open."""
         return self.threads.read_short(address.device, self._stat, address)
 
     def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        vote, stored = self.vote(address), self.engine(address).open(address)
+        vote, stored = self.sync_headers(address), self.engine(address).open(address)
         if not isinstance(stored, Absent):
             stored.close()
         return vote, stored
@@ -117,7 +117,7 @@ class ObjectContext:
             raise BadRequest(f"Invalid partition: {address.partition}")
         return path, address
 
-    def kept_headers(self, request: Request, *, with_sysmeta: bool) -> dict[str, str]:
+    def headers_to_store(self, request: Request, *, with_sysmeta: bool) -> dict[str, str]:
         """Returns the headers of a PUT or POST that are stored with the object.
 
         These are metadata, allowed_headers and the headers listed in X-Backend-Replication-Headers. The proxy forwards

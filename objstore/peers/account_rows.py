@@ -19,5 +19,5 @@ class AccountRows:
     ) -> int:
         """Sends the report and returns the status, or 0 if there was no response. Header names are in lower case."""
         lines = [(title(name), value) for name, value in headers.items()]
-        response = self._calls.ask(node, "PUT", quoted(f"/{partition}/{account}/{container}"), lines)
+        response = self._calls.request(node, "PUT", quoted(f"/{partition}/{account}/{container}"), lines)
         return response.status if isinstance(response, Reply) else 0

@@ -50,7 +50,7 @@ class BatchClient:
         self._monotonic = monotonic
         self._refused_until: dict[Address, float] = {}
 
-    def ask(self, questions: Sequence[ObjectQuery]) -> list[QueryResult]:
+    def query(self, questions: Sequence[ObjectQuery]) -> list[QueryResult]:
         """Returns the result of each query, in order."""
         pieces = _by_server(questions)
         found = bounded_map(len(pieces), lambda slots: self._query_server([questions[slot] for slot in slots]), pieces)
@@ -67,7 +67,7 @@ class BatchClient:
         return bounded_map(ONE_BY_ONE, self._query_singly, queries) if found is None else found
 
     def _query_singly(self, each: ObjectQuery) -> QueryResult:
-        return self._client.ask(each.node, each.method, each.path, each.headers)
+        return self._client.request(each.node, each.method, each.path, each.headers)
 
     def _may_support_batch(self, node: ReplicaLocation) -> bool:
         return self._refused_until.get(node.replication_address, 0.0) <= self._monotonic()
@@ -77,7 +77,7 @@ class BatchClient:
         first = queries[0].node
         partition = queries[0].path.split("/", 2)[1]
         body = encode_request([_item(each) for each in queries])
-        response = self._client.ask(first, METHOD, f"/{partition}", body=body, answer_bytes_max=RESPONSE_BYTES)
+        response = self._client.request(first, METHOD, f"/{partition}", body=body, answer_bytes_max=RESPONSE_BYTES)
         if isinstance(response, NodeFailure):
             return [response] * len(queries)
         if response.status in _NOT_UNDERSTOOD:

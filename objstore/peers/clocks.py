@@ -28,7 +28,7 @@ def seconds_ahead(client: NodeClient, nodes: Iterable[ReplicaLocation], now_s: C
     now_s: The local clock, in Unix seconds.
     """
     queried = list({node.replication_address: node for node in nodes}.values())[:ASKED_AT_MOST]
-    responses = client.ask_all(queried, "OPTIONS", "/0")
+    responses = client.request_all(queried, "OPTIONS", "/0")
     now = now_s()
     leads = [
         now - remote_s

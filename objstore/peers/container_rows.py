@@ -60,7 +60,7 @@ class ContainerRows:
         path: account/container/object, as text.
         headers: The row's headers, with lower-case names.
         """
-        reply = self._calls.ask(node, op, quoted(f"/{partition}/{path}"), _lines({**headers, **ACCEPTS_REDIRECT}))
+        reply = self._calls.request(node, op, quoted(f"/{partition}/{path}"), _lines({**headers, **ACCEPTS_REDIRECT}))
         if not isinstance(reply, Reply):
             return NO_RESPONSE
         is_redirected = reply.status == HTTPStatus.MOVED_PERMANENTLY
@@ -70,7 +70,7 @@ class ContainerRows:
         self, node: ReplicaLocation, partition: int, container_path: str, headers: Mapping[str, str], body: bytes
     ) -> RowResponse | None:
         """Sends rows of one container in one atomic UPDATE. Returns None if they must be sent singly instead."""
-        reply = self._calls.ask(node, "UPDATE", quoted(f"/{partition}/{container_path}"), _lines(headers), body)
+        reply = self._calls.request(node, "UPDATE", quoted(f"/{partition}/{container_path}"), _lines(headers), body)
         if not isinstance(reply, Reply):
             return NO_RESPONSE
         address = node.replication_address

@@ -115,13 +115,13 @@ class DatabasePeers:
 
     def stamps(self, node: ReplicaLocation, partition: int, question: bytes) -> Reply | NodeFailure:
         """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
-        return self._client.ask(
+        return self._client.request(
             node, "REPLICATE", f"/{partition}", [("Content-Type", change_tokens.CONTENT_TYPE)], question
         )
 
     def catch_up(self, node: ReplicaLocation, partition: int, headers: Headers, body: bytes) -> Reply | NodeFailure:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
-        return self._client.ask(node, "REPLICATE", f"/{partition}", headers, body, answer_s=BACKFILL_TIMEOUT_S)
+        return self._client.request(node, "REPLICATE", f"/{partition}", headers, body, answer_s=BACKFILL_TIMEOUT_S)
 
     def merge_items(
         self, place: DatabaseLocation, rows: Sequence[dict[str, Any]], sender_id: str
@@ -205,7 +205,7 @@ class DatabasePeers:
         reply_bytes_max: int = REPLY_BYTES_MAX,
     ) -> Reply | DatabaseMissing | NodeFailure:
         """Sends a request. Returns a Reply only for a 2xx status."""
-        response = self._client.ask(
+        response = self._client.request(
             place.node, method, path, headers, body, answer_s=timeout_s, answer_bytes_max=reply_bytes_max
         )
         if isinstance(response, NodeFailure):

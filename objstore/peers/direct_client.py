@@ -73,7 +73,7 @@ class DirectClient:
         query = "?format=json" + (f"&marker={quote(marker, safe='')}" if marker else "")
         headers = [] if policy_index is None else [of_policy(policy_index)]
         path = quoted(f"/{partition}/{account}/{container}") + query
-        response = self._client.ask(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
+        response = self._client.request(node, "GET", path, headers, answer_bytes_max=PAGE_BYTES_MAX)
         if isinstance(response, NodeFailure):
             return NO_RESPONSE
         if response.status != HTTPStatus.OK:
@@ -85,13 +85,13 @@ class DirectClient:
 
     def heads(self, nodes: Sequence[ReplicaLocation], partition: int, path: str, headers: Headers = ()) -> list[Reply]:
         """Sends a HEAD to several replicas at once, and returns the responses that are a success or 404."""
-        responses = self._client.ask_all(nodes, "HEAD", quoted(f"/{partition}{path}"), headers)
+        responses = self._client.request_all(nodes, "HEAD", quoted(f"/{partition}{path}"), headers)
         replies = [each for each in responses if isinstance(each, Reply)]
         return [each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND]
 
     def delete(self, node: ReplicaLocation, partition: int, path: str, headers: Headers) -> int:
         """Returns the status of a DELETE, or NO_RESPONSE. `path` is /account/container[/object], as text."""
-        response = self._client.ask(node, "DELETE", quoted(f"/{partition}{path}"), headers)
+        response = self._client.request(node, "DELETE", quoted(f"/{partition}{path}"), headers)
         return response.status if isinstance(response, Reply) else NO_RESPONSE
 
 

@@ -83,7 +83,7 @@ class LocalReader(Protocol):
     def has(self, node: ReplicaLocation) -> bool:
         """Returns whether the reader may be able to respond for this replica."""
 
-    def answer(self, node: ReplicaLocation, request: BackendRequest) -> LocalResponse | None: ...
+    def respond(self, node: ReplicaLocation, request: BackendRequest) -> LocalResponse | None: ...
 
     def agreed(
         self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
@@ -110,8 +110,12 @@ class BackendCaller:
         use_replication: bool = False,
     ) -> BackendExchange:
         exchange = BackendExchange(node, slot=slot, interim=interim)
-        if self.finder is not None and not use_replication and (found := self.finder.answer(node, request)) is not None:
-            exchange.settle(request, found)
+        if (
+            self.finder is not None
+            and not use_replication
+            and (found := self.finder.respond(node, request)) is not None
+        ):
+            exchange.complete_locally(request, found)
             return exchange
         address = node.replication_address if use_replication else node.address
         exchange.connect(self, address, is_times=request.method == TIMES)
@@ -181,7 +185,7 @@ class BackendExchange:
         except PeerError as error:
             self._failed(error)
 
-    def settle(self, request: BackendRequest, found: LocalResponse) -> None:
+    def complete_locally(self, request: BackendRequest, found: LocalResponse) -> None:
         """Completes the exchange with a local response, instead of connect() and send()."""
         self._request, self._connection, self.head = request, cast(PeerConnection, found), found.head
 
@@ -196,7 +200,7 @@ class BackendExchange:
         return cast(PeerConnection, self._connection)
 
     @property
-    def is_settled(self) -> bool:
+    def is_complete(self) -> bool:
         return self.head is not None or self.failure is not None
 
     def poll(self) -> bool:

@@ -4,8 +4,8 @@ All typed daemon clients in this package are built on it. It uses pooled connect
 timeout for heads and one for bodies, and bounds the size of responses. Every request yields a complete response or a
 NodeFailure; a peer's failure raises no exception.
 
-ask_all() queries every replica of a partition in one call. A daemon that acts on the absence of a row, or removes the
-last trace of a task, must know which replicas responded. A server that has timed out can be skipped for a while,
+request_all() queries every replica of a partition in one call. A daemon that acts on the absence of a row, or removes
+the last trace of a task, must know which replicas responded. A server that has timed out can be skipped for a while,
 because a daemon with a hundred thousand requests cannot wait for each. An abandoned request is aborted so that it
 cannot arrive later: the daemon will resend it, and late counts would be mistaken for new ones.
 
@@ -94,7 +94,7 @@ class NodeClient:
         """Closes idle connections."""
         self._pool.close()
 
-    def ask(
+    def request(
         self,
         node: ReplicaLocation,
         method: str,
@@ -110,12 +110,12 @@ class NodeClient:
         path: The percent-encoded path after the drive, starting with the partition and including the query.
         answer_s: Overrides the response timeout for this request.
         """
-        (result,) = self.ask_all(
+        (result,) = self.request_all(
             (node,), method, path, headers, body, answer_s=answer_s, answer_bytes_max=answer_bytes_max
         )
         return result
 
-    def ask_all(
+    def request_all(
         self,
         nodes: Iterable[ReplicaLocation],
         method: str,

@@ -48,14 +48,14 @@ class ReplicateCalls:
     def stamps(self, node: ReplicaLocation, policy_index: int, partition: int, question: bytes) -> Reply | NodeFailure:
         """Queries whether the peer's partitions have changed (replication/in_sync_cache.py). Any status is returned."""
         headers = [of_policy(policy_index), ("Content-Type", change_tokens.CONTENT_TYPE)]
-        return self.client.ask(node, "REPLICATE", f"/{partition}", headers, question, answer_s=TOKENS_TIMEOUT_S)
+        return self.client.request(node, "REPLICATE", f"/{partition}", headers, question, answer_s=TOKENS_TIMEOUT_S)
 
     def summaries(
         self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int]
     ) -> dict[int, PartitionSummary] | NodeFailure:
         """Returns the summaries that the peer provides, which are none if it does not support the request."""
         headers = [of_policy(policy_index), ("Content-Type", summaries.CONTENT_TYPE)]
-        response = self.client.ask(
+        response = self.client.request(
             node, "REPLICATE", f"/{partitions[0]}", headers, summaries.encode_request(partitions),
             answer_bytes_max=replicate_objects.RESPONSE_BYTES,
         )  # fmt: skip
@@ -67,7 +67,7 @@ class ReplicateCalls:
         self, node: ReplicaLocation, policy_index: int, partition: int, headers: Headers, body: bytes
     ) -> Reply | NodeFailure:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
-        return self.client.ask(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
+        return self.client.request(node, "REPLICATE", f"/{partition}", [of_policy(policy_index), *headers], body)
 
     def rehash(
         self, node: ReplicaLocation, policy_index: int, partition: str, suffixes: Sequence[str]
@@ -84,7 +84,9 @@ class ReplicateCalls:
         self, node: ReplicaLocation, policy_index: int, path: str, *more: tuple[str, str]
     ) -> Reply | NodeFailure:
         headers = [of_policy(policy_index), *more]
-        response = self.client.ask(node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.RESPONSE_BYTES)
+        response = self.client.request(
+            node, "REPLICATE", path, headers, answer_bytes_max=replicate_objects.RESPONSE_BYTES
+        )
         if isinstance(response, NodeFailure):
             return response
         if response.status != HTTPStatus.OK:

@@ -134,7 +134,7 @@ class QueueRows:
         self, nodes: Sequence[ReplicaLocation], method: str, path: str, headers: Mapping[str, str], body: bytes = b""
     ) -> list[Reply | NodeFailure]:
         lines = [(title(name), value) for name, value in headers.items()]
-        return self._calls.ask_all(nodes, method, quoted(path), lines, body)
+        return self._calls.request_all(nodes, method, quoted(path), lines, body)
 
     def _place(self, account: str, container: str) -> tuple[int, Sequence[ReplicaLocation]]:
         ring = self._ring()

@@ -257,7 +257,7 @@ class ProxyApp:
         return ContainerCorsRules.of(self._cors, self.infos.container(environ, path.account, path.container).meta)
 
     def _get_container(self, request: Request, path: ClientPath) -> Response:
-        handler = self._reports.answer if self._reports.is_asked(request) else self._read_container
+        handler = self._reports.respond if self._reports.is_requested(request) else self._read_container
         return handler(request, path)
 
     def _handled(self, request: Request, path: ClientPath, handlers: dict[str, Handler]) -> Response:

@@ -178,7 +178,7 @@ class InfoCache:
             fetched.wait()
             if (found := self._cached(name)) is not None:
                 return found
-        stamp, fetched_s = self._services.generations.stamp(name), self._services.clock.monotonic()
+        stamp, fetched_s = self._services.generations.current(name), self._services.clock.monotonic()
         self._fetching[name] = done = green.Future()
         try:
             found = fetch()
@@ -193,7 +193,7 @@ class InfoCache:
         entry = self._entries.get(name)
         if (
             entry is None
-            or entry.stamp != self._services.generations.stamp(name)
+            or entry.stamp != self._services.generations.current(name)
             or entry.expires_s < self._services.clock.monotonic()
         ):
             return None

@@ -273,7 +273,7 @@ class Services:
         in_sync = InSyncReplicas(calls.seats)
         try:
             for member in sorted(calls.seats.pair):
-                calls.ask(calls.nodes[member], calls.how_new)
+                calls.send(calls.nodes[member], calls.how_new)
             while calls.active:
                 for node, head in calls.wait_for_heads():
                     in_sync.record(node, head.headers)

@@ -3,8 +3,8 @@
 An operation is a function that takes an S3Call and returns a Response or raises S3Error. It sends Swift API requests to
 the rest of the pipeline as the user who signed, so the same permissions apply to both APIs:
 
-    call.forward("GET")              the client's own request on its object or bucket, optionally with its body
-    call.ask("HEAD", key="other")    an additional subrequest
+    call.forward("GET")                     the client's own request on its object or bucket, optionally with its body
+    call.subrequest("HEAD", key="other")    an additional subrequest
 """
 
 from __future__ import annotations
@@ -245,7 +245,7 @@ class S3Call:
         _compare(found.hexdigest(), md5)
         return found.hexdigest()
 
-    def ask(
+    def subrequest(
         self,
         method: str,
         *,

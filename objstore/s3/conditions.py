@@ -78,7 +78,7 @@ class WriteCondition(Precondition):
 
 def _current_etag(call: S3Call, facts: EnvironEntries) -> str | None:
     """Returns the ETag of the call's object, or None if the object does not exist. Raises S3Error."""
-    response = call.ask("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
+    response = call.subrequest("HEAD", key=call.key, headers={"x-newest": "true"}, facts=facts)
     if response.status == HTTPStatus.NOT_FOUND:
         response.discard()
         return None

@@ -24,7 +24,7 @@ def head_object(call: S3Call, *, is_newest: bool = False) -> dict[str, str]:
     is_newest: Use the newest state that any single replica has.
     """
     request_headers = {"x-newest": "true"} if is_newest else None
-    response = call.ask(
+    response = call.subrequest(
         "HEAD", key=call.key, query=query_of_version(call.query.get("versionId")), headers=request_headers
     )
     if not response.is_success:
@@ -44,7 +44,7 @@ def change_object(
 
     headers: The result of head_object().
     changes: Returns the headers to set, given the object's current headers.
-    is_authorized: As in S3Call.ask().
+    is_authorized: As in S3Call.subrequest().
 
     A 409 means that another request has changed the object since this one began, possibly in a different header. The
     change is then applied to the new state.
@@ -52,7 +52,7 @@ def change_object(
     query = query_of_version(call.query.get("versionId"))
     for _ in range(_TRIES):
         sent = {**repeated_headers(headers), **changes(headers)}
-        response = call.ask("POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized)
+        response = call.subrequest("POST", key=call.key, query=query, headers=sent, is_authorized=is_authorized)
         if response.status != HTTPStatus.CONFLICT:
             break
         response.discard()

@@ -68,7 +68,7 @@ def _respond(call: S3Call) -> Response:
             new_tags = _tags_in_body(call, OBJECT_TAGS_MAX if call.target.key else BUCKET_TAGS_MAX)
             amend(call.environ, tag_values(new_tags.items()))
         # An anonymous or unauthorized client gets the Swift API's own refusal.
-        response = call.ask("HEAD", key=call.target.key, query=query_of_version(call.query.get("versionId")))
+        response = call.subrequest("HEAD", key=call.target.key, query=query_of_version(call.query.get("versionId")))
         response.discard()
         if not response.is_success:
             kept = {name: response.headers[name] for name in ("www-authenticate",) if name in response.headers}

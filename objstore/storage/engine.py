@@ -334,7 +334,7 @@ class Engine(Protocol):
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         """Releases the promise to the write with this timestamp, which will not arrive."""
 
-    def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         """Returns the promises that were neither fulfilled nor released: the last one, and the newest before it."""
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:

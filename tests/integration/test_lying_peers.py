@@ -263,10 +263,10 @@ def test_a_delete_that_one_server_refuses_is_left_to_the_proxy_and_tells_no_rows
     asked = []
 
     class Client(NodeClient):
-        def ask_all(self, nodes, method, path, *rest, **options):
+        def request_all(self, nodes, method, path, *rest, **options):
             asked.append(method)
             if method == "HEAD":
-                return super().ask_all(nodes, method, path, *rest, **options)
+                return super().request_all(nodes, method, path, *rest, **options)
             return [Reply(node, 412 if node.address == refusing else 204, {}) for node in nodes]
 
     ring = ring_of(nodes)

@@ -176,8 +176,8 @@ def _accounts_hear_later() -> None:
 
 def _handoffs_vote() -> None:
     """Handoffs count towards the write quorum."""
-    vote = WriteQuorum.vote
-    WriteQuorum.vote = lambda self, slot, status, **_: vote(self, slot, status)
+    record = WriteQuorum.record
+    WriteQuorum.record = lambda self, slot, status, **_: record(self, slot, status)
 
 
 def _digests_ignored() -> None:

@@ -27,7 +27,7 @@ class AccountReplicationHooks:
         """Returns True, because an account reports to no other database before it is removed."""
         return True
 
-    def settle(self, database: Database) -> None:
+    def after_exchange(self, database: Database) -> None:
         pass
 
 

@@ -60,7 +60,9 @@ class ConsoleClient:
         self._version = ""
         self._token = ""
 
-    def ask(self, read: Callable[[Fields], T], method: str, *path: str, fields: Mapping[str, Any] | None = None) -> T:
+    def request(
+        self, read: Callable[[Fields], T], method: str, *path: str, fields: Mapping[str, Any] | None = None
+    ) -> T:
         """Sends a request and returns read(response). `path` holds the unquoted segments below /api/v1/."""
         had_token, target = bool(self._token), "/".join(quote(part, safe=":") for part in path)
         response = self._authorized(method, target, fields)

@@ -18,24 +18,24 @@ class RemoteNodes:
     console: ConsoleClient
 
     def stop(self, node: str, *, is_killed: bool) -> None:
-        self.console.ask(_nothing, "POST", "nodes", node, fields={"action": "stop", "is_killed": is_killed})
+        self.console.request(_nothing, "POST", "nodes", node, fields={"action": "stop", "is_killed": is_killed})
 
     def start(self, node: str) -> None:
-        self.console.ask(_nothing, "POST", "nodes", node, fields={"action": "start"})
+        self.console.request(_nothing, "POST", "nodes", node, fields={"action": "start"})
 
     def new_token(self) -> JoinToken:
-        return self.console.ask(
+        return self.console.request(
             lambda response: JoinToken(response.text("token"), response.text("holder")), "POST", "node-tokens"
         )
 
     def take_over(self, *, is_lost: bool) -> str:
-        return self.console.ask(_text, "POST", "holder", fields={"is_lost": is_lost})
+        return self.console.request(_text, "POST", "holder", fields={"is_lost": is_lost})
 
     def rotate_key(self) -> str:
-        return self.console.ask(_text, "POST", "cluster-keys")
+        return self.console.request(_text, "POST", "cluster-keys")
 
     def pause(self, *, is_paused: bool) -> None:
-        self.console.ask(_nothing, "POST", "steps", fields={"is_paused": is_paused})
+        self.console.request(_nothing, "POST", "steps", fields={"is_paused": is_paused})
 
 
 def _text(response: Fields) -> str:

@@ -30,17 +30,17 @@ def remote_ring_status(console: ConsoleClient) -> dict[str, Any]:
             "steps": response.text("steps", _LIST_MAX),
         }
 
-    return console.ask(read, "GET", "rings")
+    return console.request(read, "GET", "rings")
 
 
 def remote_node_status(console: ConsoleClient) -> dict[str, Any]:
     """Returns status_json() for the console's own directory."""
-    return console.ask(Fields.plain, "GET", "processes")
+    return console.request(Fields.plain, "GET", "processes")
 
 
 def remote_cluster_report(console: ConsoleClient) -> dict[str, Any]:
     """Returns the remote equivalent of cluster_report()."""
-    return console.ask(
+    return console.request(
         lambda response: {name: value for name, value in response.plain().items() if name in _REPORTED},
         "GET",
         "cluster",
@@ -53,7 +53,7 @@ def remote_day(console: ConsoleClient, step: int) -> tuple[list[dict[str, Any]],
     def read(response: Fields) -> tuple[list[dict[str, Any]], list[str]]:
         return [span.plain() for span in response.objects("spans", _LIST_MAX)], texts(response, "notes")
 
-    return console.ask(read, "GET", "requests", str(step))
+    return console.request(read, "GET", "requests", str(step))
 
 
 _REPORTED = ("verdict", "reasons", "consistency", "nodes")

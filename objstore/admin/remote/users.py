@@ -34,11 +34,13 @@ class RemoteUsers:
 
     def all(self) -> list[User]:
         """Returns all users, without their keys."""
-        return self.console.ask(lambda response: list(map(_user, response.objects("users", _LIST_MAX))), "GET", "users")
+        return self.console.request(
+            lambda response: list(map(_user, response.objects("users", _LIST_MAX))), "GET", "users"
+        )
 
     def access_keys(self) -> list[KeyPair]:
         """Returns all access keys, without their secrets."""
-        return self.console.ask(
+        return self.console.request(
             lambda response: list(map(_pair, response.objects("access_keys", _LIST_MAX))), "GET", "users"
         )
 
@@ -69,7 +71,7 @@ class RemoteUsers:
     def add_access_key(self, identity: str, until_s: int | None, name: str) -> tuple[KeyPair, list[str]]:
         wanted = KeyPair.make(identity, until_s, name)  # This also validates the name.
         fields = {"user": identity, "name": name, "expires": until_s}
-        return self.console.ask(
+        return self.console.request(
             lambda created: (
                 replace(wanted, id=created.text("id"), secret=created.text("secret")),
                 texts(created, "notes"),
@@ -89,7 +91,7 @@ class RemoteUsers:
         return self._changed("POST", "token-keys", drop_old=drop_old)
 
     def _changed(self, method: str, *path: str, **fields: object) -> list[str]:
-        return self.console.ask(lambda response: texts(response, "notes"), method, *path, fields=fields or None)
+        return self.console.request(lambda response: texts(response, "notes"), method, *path, fields=fields or None)
 
 
 def _user(fields: Fields) -> User:

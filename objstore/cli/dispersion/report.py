@@ -164,7 +164,7 @@ def measure_dispersion(
 def _check_sample(
     result: DispersionReport, survey: ReplicaProbe, partition: int, names: tuple[str, ...], policy_index: int
 ) -> None:
-    replies = survey.ask(names, "HEAD", policy_index=policy_index)
+    replies = survey.request_all(names, "HEAD", policy_index=policy_index)
     found = sum(reply.is_success for reply in replies)
     result.copies_found += found
     result.copies_expected += len(replies)

@@ -78,7 +78,7 @@ class AccountAudit:
 
     def _container(self, names: _Names) -> None:
         self.checked["containers"] += 1
-        replies = self.survey.ask(names, "HEAD")
+        replies = self.survey.request_all(names, "HEAD")
         indexes = {reply.headers.get(POLICY_INDEX, "") for reply in replies if reply.is_success}
         if len(indexes) > 1:
             self.survey.note(names, None, f"the replicas have different storage policies: {', '.join(sorted(indexes))}")
@@ -95,7 +95,7 @@ class AccountAudit:
             self._audit_batch(work, index)
 
     def _one_object(self, names: _Names) -> None:
-        replies = self.survey.found(names[:2], self.survey.ask(names[:2], "HEAD"))
+        replies = self.survey.found(names[:2], self.survey.request_all(names[:2], "HEAD"))
         index = next((reply.headers.get(POLICY_INDEX, "0") for reply in replies), "0")
         self._object(names, set(), int(index) if index.isdecimal() else 0)
 
@@ -113,7 +113,7 @@ class AccountAudit:
     def _object(self, names: _Names, listed: set[str], policy_index: int) -> None:
         """Audits one object. `listed` holds the ETags that the container listings report for it."""
         self.checked["objects"] += 1
-        found = self.survey.found(names, self.survey.ask(names, "HEAD", policy_index=policy_index))
+        found = self.survey.found(names, self.survey.request_all(names, "HEAD", policy_index=policy_index))
         etags = {_bare_etag(reply.headers.get("etag", "")) for reply in found}
         if len(etags) > 1:
             self.survey.note(names, None, f"the replicas have different ETags: {', '.join(sorted(etags))}")

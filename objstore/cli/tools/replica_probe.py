@@ -88,7 +88,7 @@ class ReplicaProbe:
             self._rings[name] = load(self.cluster.swift_dir / f"{name}.ring.gz")
         return self._rings[name]
 
-    def ask(
+    def request_all(
         self,
         names: tuple[str, ...],
         method: str,
@@ -122,7 +122,7 @@ class ReplicaProbe:
     def _send(
         self, nodes: Sequence[ReplicaLocation], method: str, path: str, headers: Sequence[tuple[str, str]]
     ) -> dict[ReplicaLocation, ReplicaProbeResponse]:
-        replies = self.client.ask_all(nodes, method, path, headers)
+        replies = self.client.request_all(nodes, method, path, headers)
         return {node: _to_response(node, reply) for node, reply in zip(nodes, replies, strict=True)}
 
     def found(self, names: tuple[str, ...], replies: Sequence[ReplicaProbeResponse]) -> list[ReplicaProbeResponse]:
@@ -143,7 +143,8 @@ class ReplicaProbe:
     ) -> Iterator[tuple[str, Mapping[ReplicaLocation, ReplicaListingRow], list[ReplicaLocation]]]:
         """Yields (name, its row on each replica that lists it, all replicas that still respond), sorted by name."""
         listings = {
-            reply.node: _Listing(self, names, reply.node) for reply in self.found(names, self.ask(names, "HEAD"))
+            reply.node: _Listing(self, names, reply.node)
+            for reply in self.found(names, self.request_all(names, "HEAD"))
         }
         while True:
             for node in [node for node, listing in listings.items() if listing.is_broken]:
@@ -186,7 +187,7 @@ class _Listing:
     def _read_page(self) -> None:
         marker = quote(self._marker, safe="", errors="surrogateescape")
         query = f"?format=json&limit={self._survey.page_rows}&marker={marker}"
-        (reply,) = self._survey.ask(self._names, "GET", query, only=[self._node])
+        (reply,) = self._survey.request_all(self._names, "GET", query, only=[self._node])
         self._page, self._next = [], 0
         if reply.status == HTTPStatus.NO_CONTENT:
             self._is_exhausted = True

@@ -75,7 +75,7 @@ ROUTES = {
     ("GET", "/v1/version"): _Route(Agent.version, 0),
     ("GET", "/v1/members"): _Route(Agent.members, 0),
     ("PUT", "/v1/members"): _Route(Agent.adopt_members, _MEMBERS),
-    ("POST", "/v1/drives/look"): _Route(Agent.look, 1 << 18),
+    ("POST", "/v1/drives/look"): _Route(Agent.inspect_drives, 1 << 18),
     ("POST", "/v1/drives/ready"): _Route(Agent.prepare, _SMALL),
     ("PUT", "/v1/token-key"): _Route(Agent.put_token_key, _SMALL),
     ("PUT", "/v1/users"): _Route(Agent.change_user, 1 << 15),

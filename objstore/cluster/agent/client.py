@@ -53,7 +53,7 @@ class CoordinatorClient:
         return self.members.holder == self.me.id
 
     @property
-    def holder(self) -> AgentPeer:
+    def coordinator(self) -> AgentPeer:
         return peer_of(self.members.holding)
 
     @contextmanager
@@ -61,7 +61,7 @@ class CoordinatorClient:
         """Yields the coordinator's address. If the coordinator is unreachable, adds its name and the next step to the
         error."""
         try:
-            yield self.holder
+            yield self.coordinator
         except AgentRefused:
             raise
         except ChannelError as error:
@@ -124,9 +124,9 @@ class CoordinatorClient:
         """Returns a report of any node. See AgentRpc.report()."""
         return self._calls.report(peer_of(node), name)
 
-    def look(self, node: ClusterMember, held: Sequence[str], new: str) -> DriveInspection:
+    def inspect_drives(self, node: ClusterMember, held: Sequence[str], new: str) -> DriveInspection:
         """Inspects drives of any node."""
-        return self._calls.look(peer_of(node), held, new)
+        return self._calls.inspect_drives(peer_of(node), held, new)
 
     def prepare(self, node: ClusterMember, drive: str, *, may_have_data: bool) -> None:
         """Prepares a drive of any node for addition to the rings."""

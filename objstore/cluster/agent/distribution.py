@@ -212,20 +212,22 @@ class Distribution:
     def _synchronize(self, node: ClusterMember, sent: _RoundData) -> _NodeReply:
         peer, members = peer_of(node), sent.members
         state = self._calls.round(peer, sent.facts_body)
-        if state.members > members.stamp or (state.members[0] == members.term and state.holder != members.holder):
+        if state.members > members.term_and_version or (
+            state.members[0] == members.term and state.holder != members.holder
+        ):
             return self._step_down(node, state)
         if sent.own is None:  # The coordinator has foreign rings, so it does not compare them with the node's.
-            push = PushPlan(state.members < members.stamp, False)
+            push = PushPlan(state.members < members.term_and_version, False)
         else:
             rings = RingState(sent.facts.version, sent.facts.digests)
-            push = plan_push(node.name, members.stamp, rings, state, is_forced=sent.is_forced)
+            push = plan_push(node.name, members.term_and_version, rings, state, is_forced=sent.is_forced)
         problem = push.problem
         try:
             if push.members:
                 self._calls.push_members(peer, sent.members_body)
             if push.rings and sent.own is not None:
                 self._calls.push_rings(peer, sent.rings_body, is_forced=sent.is_forced)
-            lacks_key = sent.key is not None and state.key < sent.key.stamp
+            lacks_key = sent.key is not None and state.key < sent.key.version
             if lacks_key and sent.key is not None:
                 self._calls.push_key(peer, key_body(sent.key, members.term))
             if push.members or push.rings or lacks_key:

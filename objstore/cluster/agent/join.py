@@ -279,7 +279,7 @@ class _JoinSteps:
         if "key" not in fields:  # The coordinator runs an older release.
             return
         key = parse_key(fields.long_text("key", TEXT_MAX), "key")
-        if key.stamp > self._key.stamp:
+        if key.version > self._key.version:
             self._fs.replace_file(str(self._draft / KEY_FILE), f"{key.text()}\n".encode(), 0o600)
             self._key, self._signing = key, key.signing
 

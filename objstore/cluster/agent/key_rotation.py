@@ -48,7 +48,7 @@ class KeyRotation:
         """Starts a rotation to a new key, unless one is in progress. Raises OSError without changing anything."""
         if not self.is_under_way:
             # Choose a generation after any that a lost coordinator may have started.
-            generation = max([self._keys.current.stamp, *reported.values(), OLDEST])[0] + 1
+            generation = max([self._keys.current.version, *reported.values(), OLDEST])[0] + 1
             self._keys.adopt(self._keys.current.announcing(new_key(), generation))
             _log.info("cluster key: generation=%d announced", generation)
 
@@ -69,6 +69,6 @@ class KeyRotation:
 
     def lagging(self, members: Members, reported: Mapping[str, KeyVersion]) -> list[str]:
         """Returns the names of the nodes that have not confirmed the current phase."""
-        stamp = self._keys.current.stamp
+        stamp = self._keys.current.version
         others = [node for node in members.nodes if node.id != self._own_id]
         return [node.name for node in others if reported.get(node.id, (-1, 0)) < stamp]

@@ -128,7 +128,7 @@ class AgentRpc:
     round_s: float = ROUND_S
     now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000
 
-    def ask(
+    def request(
         self,
         peer: AgentPeer,
         method: str,
@@ -155,7 +155,7 @@ class AgentRpc:
         answer_max: int = 1 << 20,
     ) -> bytes:
         """Sends one signed request and returns the body of a successful response. Raises ChannelError."""
-        response = self.ask(peer, method, target, body, timeout_s=timeout_s, answer_max=answer_max)
+        response = self.request(peer, method, target, body, timeout_s=timeout_s, answer_max=answer_max)
         if not is_success(response.status):
             raise error_of_response(peer, response)
         return response.body
@@ -233,8 +233,8 @@ class AgentRpc:
         body = self.body_of(peer, "GET", f"/v1/reports/{name}", timeout_s=self.round_s, answer_max=_REPORT_MAX)
         return Fields.parse(body, f"{peer}: {name}")
 
-    def look(self, peer: AgentPeer, held: Sequence[str], new: str) -> DriveInspection:
-        """Runs LocalDrives.look() on a node. Raises ChannelError or BadFields."""
+    def inspect_drives(self, peer: AgentPeer, held: Sequence[str], new: str) -> DriveInspection:
+        """Runs LocalDrives.inspect() on a node. Raises ChannelError or BadFields."""
         body = json.dumps({"drives": [{"name": name} for name in held], "new": new}).encode()
         response = self.body_of(peer, "POST", "/v1/drives/look", body, timeout_s=DISK_S)
         return inspection_of(Fields.parse(response, f"{peer}: drives"))

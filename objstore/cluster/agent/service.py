@@ -332,9 +332,11 @@ class Agent:
         facts = cluster_view_of(Fields.parse(body, "body"))
         self._received = self._clock.monotonic(), facts
         members = self.membership.members
-        stamp = self._keys.current.stamp
+        stamp = self._keys.current.version
         rings, settled, voteless = self._installed.state(), self._converged(), self._stale_partitions()
-        state = NodeState(members.stamp, members.holder, rings, settled, stamp, voteless, self._unavailable())
+        state = NodeState(
+            members.term_and_version, members.holder, rings, settled, stamp, voteless, self._unavailable()
+        )
         return json.dumps(state.to_json()).encode()
 
     def facts(self, _: bytes) -> bytes:
@@ -394,13 +396,13 @@ class Agent:
         except control.NotRunning as error:
             raise NoReport(str(error)) from None
 
-    def look(self, body: bytes) -> bytes:
+    def inspect_drives(self, body: bytes) -> bytes:
         """Inspects drives of this node and returns a DriveInspection. The body is {"drives": [{"name"}], "new": name or
         ""}."""
         fields = Fields.parse(body, "body")
         held = [each.text("name", 255) for each in fields.objects("drives", DRIVES_MAX)]
         with self._drive_access():
-            return json.dumps(self._drives.look(held, fields.text("new", 255)).to_json()).encode()
+            return json.dumps(self._drives.inspect(held, fields.text("new", 255)).to_json()).encode()
 
     def prepare(self, body: bytes) -> bytes:
         """Prepares a drive of this node for addition to the rings. The body is {"drive", "may_have_data"}."""

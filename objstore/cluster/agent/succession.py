@@ -168,7 +168,7 @@ class Succession:
             except DomainError as error:
                 _log.warning("could not fetch the rings of node=%s: %s", node.name, error)
                 continue
-            if theirs.stamp > members.stamp:
+            if theirs.term_and_version > members.term_and_version:
                 self._membership.adopt(theirs)
                 raise MembersError(
                     f"{node.name} has a newer members file, in which {theirs.holding.name} is the ring coordinator; "

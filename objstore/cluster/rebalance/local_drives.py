@@ -69,7 +69,7 @@ class LocalDrives:
     directory: ClusterDirectory
     node: str
 
-    def look(self, held: Sequence[str] = (), new: str = "") -> DriveInspection:
+    def inspect(self, held: Sequence[str] = (), new: str = "") -> DriveInspection:
         """Inspects the node's drives. Blocks for as long as the drives do. Raises DriveError.
 
         held: The drives whose partitions are counted.

@@ -78,7 +78,7 @@ class Members:
     weights_by_size: bool = False
 
     @property
-    def stamp(self) -> MembersVersion:
+    def term_and_version(self) -> MembersVersion:
         return self.term, self.version
 
     @property

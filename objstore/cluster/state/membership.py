@@ -92,15 +92,15 @@ class Membership:
                 f"two nodes claim to be the ring coordinator in term {new.term}: {new.holding.name} and "
                 f"{old.holding.name}; choose one and run there: objstore node holder DIR --lost"
             )
-        if new.stamp < old.stamp:
+        if new.term_and_version < old.term_and_version:
             raise MembersRefused(
                 f"the received members file ({_shown(new)}) is older than the local one ({_shown(old)})"
             )
-        if new.stamp == old.stamp and new != old:
+        if new.term_and_version == old.term_and_version and new != old:
             raise MembersRefused(
                 f"the received members file differs from the local one, but has the same version ({_shown(old)})"
             )
-        return new.stamp > old.stamp
+        return new.term_and_version > old.term_and_version
 
     def _written(self, members: Members) -> Members:
         files.write(self._etc, members, self._fs)

@@ -66,7 +66,7 @@ class ClusterKey:
     other: bytes | None = field(default=None, repr=False)
 
     @property
-    def stamp(self) -> KeyVersion:
+    def version(self) -> KeyVersion:
         return self.generation, self.phase
 
     @property
@@ -87,7 +87,7 @@ class ClusterKey:
 
     def text(self) -> str:
         """Returns the content of the key file, without the final newline."""
-        if self.stamp == OLDEST:
+        if self.version == OLDEST:
             return self.signing.hex()
         other = f" {self.other.hex()}" if self.other is not None else ""
         return f"{self.signing.hex()}\ngeneration {self.generation} {self.phase.name.lower()}{other}"
@@ -144,7 +144,7 @@ class ClusterKeyStore:
         """Durably stores a later state of the key. Returns False if the state is not newer. Raises KeyRefused or
         OSError."""
         with self._lock:
-            if new.stamp <= self._current.stamp:
+            if new.version <= self._current.version:
                 return False
             if not set(new.accepted) & set(self._current.accepted):
                 raise KeyRefused(

@@ -84,7 +84,7 @@ class ContainerReplicationHooks:
             info.bytes_used,
         )
 
-    def settle(self, database: Database) -> None:
+    def after_exchange(self, database: Database) -> None:
         """Updates the directory of synced containers to match the current metadata."""
         ContainerBroker(database).update_sync_link()
 

@@ -49,8 +49,8 @@ def update_link(database: Database, metadata_text: str | None) -> None:
     assert location.datadir == CONTAINERS
     link = link_path(location)
     try:
-        target = database.look(_target, location, link) if is_synced(metadata_text) else None
-        if target != database.look(_read, link):
+        target = database.read_in_thread(_target, location, link) if is_synced(metadata_text) else None
+        if target != database.read_in_thread(_read, link):
             database.shared.threads.run(location.device_path, _change, database.shared.fs, link, target)
     except (OSError, DeviceUnavailable) as error:
         database.shared.logger.warning(

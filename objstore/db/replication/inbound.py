@@ -142,7 +142,7 @@ def install(database: Database, arrived: str, final_name: str | None) -> bool:
     on return.
     """
     location, fs = database.location, database.shared.fs
-    if database.exists or not database.look(os.path.isfile, arrived):
+    if database.exists or not database.read_in_thread(os.path.isfile, arrived):
         return False
     target = f"{location.directory}/{final_name}" if final_name else location.new_path
 
@@ -174,9 +174,9 @@ def install_merged(database: Database, arrived: str, now: str) -> bool:
     location, fs = database.location, database.shared.fs
     database.flush()
     current = database.current()
-    if current is None or not database.look(os.path.isfile, arrived):
+    if current is None or not database.read_in_thread(os.path.isfile, arrived):
         return False
-    identity = database.look(identity_of, current)
+    identity = database.read_in_thread(identity_of, current)
 
     def prepare() -> int:
         def change(connection: sqlite3.Connection) -> int:

@@ -102,7 +102,7 @@ class _Line:
         self.is_closed = False
         self._listen()
 
-    def ask(self, call: TimesCall, request_line: str) -> None:
+    def send_request(self, call: TimesCall, request_line: str) -> None:
         """Sends a request line. Raises PeerBroken."""
         data = f"{request_line}\n".encode("ascii")
         if len(data) > LINE_BYTES_AT_MOST:
@@ -182,13 +182,13 @@ class TimesCall:
     ) -> None:
         assert method == TIMES
         self.asked_s = monotonic()
-        self._line.ask(self, request_line(target, headers))
+        self._line.send_request(self, request_line(target, headers))
 
     def complete(self, answer: str | None) -> None:
         """Delivers the response line, or None if there will be none. It runs in the hub."""
         self._response_line = answer
         self._is_complete = True
-        self.watch.tell()
+        self.watch.notify()
 
     @property
     def is_quiet(self) -> bool:

@@ -85,7 +85,7 @@ class Staticweb:
         visit = self._visit(environ)
         if visit is None:
             return self._app(environ, start_response)
-        response = visit.answer()
+        response = visit.respond()
         if isinstance(response, Response):
             return response(environ, start_response)
         start_response(response.status_line, response.header_list)
@@ -124,7 +124,7 @@ class SiteRequest:
         self._name = path.obj or ""
         self._root = f"/{path.version}/{path.account}/{path.container}"
 
-    def answer(self) -> Response | SubResponse:
+    def respond(self) -> Response | SubResponse:
         if not self._name:
             if not self._environ["PATH_INFO"].endswith("/"):
                 if self._web.index or self._web.has_listings:

@@ -85,7 +85,7 @@ class LateWrites:
             refusal.headers |= rows
             return refusal
         _, address = self._context.locate(request)
-        own = self._context.vote(address) | self._context.primaries(address)
+        own = self._context.sync_headers(address) | self._context.primaries(address)
         return plain(_DONE[request.method], headers={**rows, **own})
 
     def _report(self, request: Request) -> MoreHeaders:

@@ -90,7 +90,7 @@ class PostHandler:
         content_type: str,
         typed_at: Timestamp,
     ) -> None:
-        headers = _preserved_headers(request, stored) | self._context.kept_headers(request, with_sysmeta=False)
+        headers = _preserved_headers(request, stored) | self._context.headers_to_store(request, with_sysmeta=False)
         headers |= _manifest(request, stored, timestamp)
         # A content type from the PUT stays with the data. One from a POST is copied to each new metadata file.
         posted_at = typed_at if typed_at > stored.data_timestamp else None

@@ -54,7 +54,7 @@ class PromiseHandler:
         _, address = context.locate_for_change(request)
         if request.header("x-timestamp") is None:
             return self._query(address)
-        timestamp, own = request.timestamp(), context.vote(address) | context.primaries(address)
+        timestamp, own = request.timestamp(), context.sync_headers(address) | context.primaries(address)
         if is_abort(request.header) and WriteOrder.of(request.header) is WriteOrder.LAST:
             primaries = {*devices_in(request.header(TO)), *devices_in(own.get(PRIMARIES))}
             own |= self._withdrawals.withdraw(address, timestamp, primaries).headers()
@@ -79,4 +79,6 @@ class PromiseHandler:
         return response
 
     def _unresolved(self, address: ObjectAddress) -> list[UnresolvedPromise]:
-        return self._context.threads.read_short(address.device, self._context.engine(address).unkept, address)
+        return self._context.threads.read_short(
+            address.device, self._context.engine(address).unresolved_promises, address
+        )

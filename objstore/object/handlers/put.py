@@ -169,7 +169,7 @@ class PutHandler:
 
     def _stored_headers(self, request: Request, upload: _Upload, received: _Received) -> dict[str, str]:
         headers = {CONTENT_TYPE: upload.content_type, ETAG: received.etag}
-        headers |= self._context.kept_headers(request, with_sysmeta=True)
+        headers |= self._context.headers_to_store(request, with_sysmeta=True)
         for name, value in received.footers.items():
             if name.startswith(_STORED_PREFIXES) or name in self._context.settings.allowed_headers:
                 headers[name] = value

@@ -84,7 +84,7 @@ class DarkData:
             self._counts["young"] += 1
             return KEEP
         account, container, obj = seen.address.name.split("/", 3)[1:]
-        replies = self._ask(account, container, obj, seen.address.policy_index)
+        replies = self._query_listings(account, container, obj, seen.address.policy_index)
         is_dark, why = classify_object(replies, obj, seen.address.policy_index)
         if is_dark and self._threads.read(
             seen.address.device, _is_row_waiting, self._context.devices_root, seen.address
@@ -106,13 +106,13 @@ class DarkData:
     def end(self) -> None:
         _log.info("dark data: %s", " ".join(f"{name}={count}" for name, count in sorted(self._counts.items())))
 
-    def _ask(self, account: str, container: str, obj: str, policy_index: int) -> list[Reply | NodeFailure]:
+    def _query_listings(self, account: str, container: str, obj: str, policy_index: int) -> list[Reply | NodeFailure]:
         ring = self._ring()
         partition = ring.partition(self._context.secrets.digest(account, container))
         name = quote(obj.encode("utf-8", "surrogateescape"), safe="")
         path = f"/{partition}{quoted(f'/{account}/{container}')}?format=json&limit=1&prefix={name}"
         headers = [of_policy(policy_index), ("X-Timestamp", self._now)]
-        return self._calls.ask_all(ring.primaries(partition), "GET", path, headers)
+        return self._calls.request_all(ring.primaries(partition), "GET", path, headers)
 
     @property
     def _now(self) -> str:

@@ -184,7 +184,7 @@ class RowDelivery:
             accepted = self._send_rows(target, [row, *[each.row for each in others]], deadline)
         finally:
             for each, is_accepted in zip(others, accepted[1:], strict=True):
-                self._waiters.tell(each.ticket, is_accepted)
+                self._waiters.set_result(each.ticket, is_accepted)
             self._hand_over(target)
         return accepted[0]
 
@@ -192,7 +192,7 @@ class RowDelivery:
         """Makes the next waiter the sender, or removes the queue if it is empty."""
         queue = self._waiting[target]
         if queue:
-            self._waiters.tell(queue.pop(0).ticket, _LEAD)
+            self._waiters.set_result(queue.pop(0).ticket, _LEAD)
         else:
             del self._waiting[target]
 

@@ -67,7 +67,7 @@ class ExpectedRows(Generic[Target]):
         for target in quiet:
             ticket = self._waiting.get(target)
             if ticket is not None and target not in self._announced:
-                self._waiters.tell_now(ticket, True)
+                self._waiters.set_result_now(ticket, True)
 
 
 class RowAnnouncement(Generic[Target]):

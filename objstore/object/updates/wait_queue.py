@@ -56,15 +56,15 @@ class WaitQueue:
             self._waiting.pop(ticket, None)
         return ticket.outcome
 
-    def tell(self, ticket: WaitTicket, outcome: Any) -> None:
+    def set_result(self, ticket: WaitTicket, outcome: Any) -> None:
         """Sets a result, which must not be None. The waiter resumes in the next iteration of the hub."""
         ticket.outcome = outcome
         if not self._finished:
             green.call_after(0, self._wake_finished)
         self._finished.append(ticket)
 
-    def tell_now(self, ticket: WaitTicket, outcome: Any) -> None:
-        """Like tell(), but resumes the waiter immediately. It must be called from a callback of the hub."""
+    def set_result_now(self, ticket: WaitTicket, outcome: Any) -> None:
+        """Like set_result(), but resumes the waiter immediately. It must be called from a callback of the hub."""
         ticket.outcome = outcome
         _wake(ticket)
 

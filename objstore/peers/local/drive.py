@@ -56,12 +56,12 @@ class LocalDrive:
         self._retry_at = 0.0
         self._checked: _Checked | None = None
 
-    def stamp(self, directory: str) -> DirectoryToken:
+    def change_token(self, directory: str) -> DirectoryToken:
         """Returns a directory's change token. Raises OSError, also if the directory is not cached in memory."""
         return _token_of(self._fs.directory_status(directory))
 
     def is_known_in_sync(self, partition: str) -> bool:
-        """Returns whether a still valid check found the partition in sync, so that the hub may call stamp().
+        """Returns whether a still valid check found the partition in sync, so that the hub may call change_token().
 
         Raises OSError.
         """
@@ -104,7 +104,7 @@ class LocalDrive:
 
     def _state_token(self) -> DirectoryToken | None:
         try:
-            return self.stamp(self._state_path)
+            return self.change_token(self._state_path)
         except (FileNotFoundError, BlockingIOError):
             # Some file systems do not cache missing names. A directory that was just created is always cached.
             return None

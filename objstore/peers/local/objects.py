@@ -106,7 +106,7 @@ class LocalObjects:
     def has(self, node: ReplicaLocation) -> bool:
         return node.address in self._drives
 
-    def answer(self, node: ReplicaLocation, request: BackendRequest) -> LocalResponse | None:
+    def respond(self, node: ReplicaLocation, request: BackendRequest) -> LocalResponse | None:
         """Returns the response that the replica's server would give, or None if the server must be queried."""
         if request is self._declined or node.address not in self._drives:
             return None
@@ -141,7 +141,7 @@ class LocalObjects:
             directory = reader.directory(drive.path, address)
             # Check this first, so that a backfill in between cannot validate data that was read earlier.
             if drive.is_known_in_sync(address.partition):
-                found = self._recent.find(directory, method, drive.stamp(directory))
+                found = self._recent.find(directory, method, drive.change_token(directory))
                 if found is not None:
                     return found
             read = drive.read(address.partition, partial(self._read_with_token, drive, directory, address, method))
@@ -156,8 +156,8 @@ class LocalObjects:
         self, drive: LocalDrive, directory: str, address: ObjectAddress, method: str
     ) -> tuple[LocalResponse | None, DirectoryToken | None]:
         """Runs in the drive's thread. Returns the response, and the change token under which it may be cached."""
-        token = drive.stamp(directory)
-        is_settled = self._recent.is_settled(token)
+        token = drive.change_token(directory)
+        is_settled = self._recent.is_stable(token)
         return self._read(directory, address, method), token if is_settled else None
 
     def _read(self, directory: str, address: ObjectAddress, method: str) -> LocalResponse | None:
@@ -178,7 +178,7 @@ class LocalObjects:
             sync_state = SyncStateStore(
                 here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock()
             )
-            drive = self._local[key] = LocalDrive(here.devices, node.name, sync_state, self._recent.is_settled)
+            drive = self._local[key] = LocalDrive(here.devices, node.name, sync_state, self._recent.is_stable)
         return drive
 
     def _address(self, device: str, policy_index: int, path: str) -> ObjectAddress:

@@ -58,7 +58,7 @@ class LocalResponseCache:
             ResponseHead(head.status, head.reason, dict(head.headers), head.length, False, True), kept.found.body
         )
 
-    def is_settled(self, stamp: DirectoryToken) -> bool:
+    def is_stable(self, stamp: DirectoryToken) -> bool:
         """Returns whether any further change will alter the directory's token.
 
         Call this before reading the directory, so that changes during a slow read are detected.
@@ -66,7 +66,7 @@ class LocalResponseCache:
         return self._now_ns() - max(stamp[1:]) >= _TICK_NS
 
     def keep(self, directory: str, method: str, stamp: DirectoryToken, found: LocalResponse) -> None:
-        """Caches a response. `stamp` must have been stable (is_settled) before the directory was read."""
+        """Caches a response. `stamp` must have been stable (is_stable) before the directory was read."""
         if len(found.body) > BODY_BYTES_AT_MOST:
             return
         key = (directory, method)

@@ -106,7 +106,7 @@ class ConditionalWrite:
         self._read_count = 0
         self._has_read = False
 
-    def look(self) -> Response | None:
+    def evaluate(self) -> Response | None:
         """Evaluates the condition. Returns the error response if it fails or cannot be evaluated, and None
         otherwise."""
         refusal = self._evaluate()
@@ -148,7 +148,7 @@ class ConditionalWrite:
         for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
             # The last read can be reused, because servers promise nothing if the object has changed since. After a long
             # upload, however, the object may have expired.
-            refusal = None if self._has_read and fixed is None else self.look()
+            refusal = None if self._has_read and fixed is None else self.evaluate()
             if refusal is not None:
                 return refusal
             self._has_read = False
@@ -157,7 +157,7 @@ class ConditionalWrite:
             stamp = fixed or jittered_timestamp_after(
                 max(self._seen.touched, self._promises.unsettled), self._services.clock.now()
             )
-            outcome = self._promises.ask(stamp, self._seen)
+            outcome = self._promises.acquire(stamp, self._seen)
             if outcome is PromiseOutcome.GIVEN:
                 if self._rules_out_others(stamp):
                     return WriteAttempt(stamp, WriteOrder.PROMISED)
@@ -184,7 +184,7 @@ class ConditionalWrite:
         unsettled = self._promises.unsettled
         return not unsettled.is_set() or (stamp > unsettled and self._request.method != "POST")
 
-    def carry_out(
+    def execute(
         self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]
     ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() under promises. Returns the timestamp and the result, or an error response."""

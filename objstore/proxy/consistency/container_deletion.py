@@ -90,7 +90,7 @@ class ContainerDeletions:
         is_back = is_success(undone.status) and self._writes.bring_row(request, account, container)
         return failure(HTTPStatus.CONFLICT if is_back else HTTPStatus.SERVICE_UNAVAILABLE)
 
-    def settled(self, request: Request, account: str, container: str) -> ContainerInfo:
+    def wait_for_info(self, request: Request, account: str, container: str) -> ContainerInfo:
         """Returns the container's info for an object PUT, waiting while the container is closed."""
         info = self._infos.container(request.environ, account, container)
         if not info.is_closed:

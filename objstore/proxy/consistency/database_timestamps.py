@@ -68,7 +68,7 @@ def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
 
     The remaining members get a short wait, so that a failed change that only they have does not override this one.
     """
-    calls.ask_all(calls.how_new)
+    calls.send_all(calls.how_new)
     unknown: set[int] = set()
     responded = 0
     latest, in_sync, until_s = [], InSyncReplicas(calls.seats), math.inf
@@ -80,7 +80,7 @@ def _query_all(calls: PrimaryCalls, post_quorum_s: float) -> _Responses | None:
             else:
                 unknown.add(calls.seats.of(node.index or 0))
             responded += 1
-        is_enough = len(in_sync.seats) + len(unknown) >= calls.seats.majority
+        is_enough = len(in_sync.slots) + len(unknown) >= calls.seats.majority
         until_s = min(until_s, green.monotonic() + post_quorum_s) if is_enough else math.inf
     has_quorum = until_s < math.inf or responded == len(calls.nodes)
     return _Responses(latest, bool(unknown)) if has_quorum else None

@@ -91,8 +91,8 @@ class InDoubtResolver:
         copies, unresolved, responded = {}, [], 0
         try:
             for _ in range(wanted):
-                calls.ask_next(calls.request)
-            while len(in_sync.seats) < wanted and (calls.active or calls.ask_next(calls.request)):
+                calls.send_next(calls.request)
+            while len(in_sync.slots) < wanted and (calls.active or calls.send_next(calls.request)):
                 for node, head in calls.wait_for_heads():
                     responded += 1
                     in_sync.record(node, head.headers)
@@ -102,7 +102,7 @@ class InDoubtResolver:
                         unresolved += UnresolvedPromise.all_in(head.headers)
         finally:
             calls.close()
-        is_quorate = len(in_sync.seats) >= calls.seats.majority or responded == count
+        is_quorate = len(in_sync.slots) >= calls.seats.majority or responded == count
         return _ReplicaStates(copies, unresolved, responded == count, in_sync.indexes) if is_quorate else None
 
     def _repair(self, states: _ReplicaStates) -> bool:

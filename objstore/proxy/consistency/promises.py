@@ -48,7 +48,7 @@ class PromiseRound:
         self.unsettled = ZERO
         """The timestamp of the latest in-doubt write that the promising servers had promised earlier."""
 
-    def ask(self, stamp: Timestamp, seen: ReplicaTimes) -> PromiseOutcome:
+    def acquire(self, stamp: Timestamp, seen: ReplicaTimes) -> PromiseOutcome:
         """Requests promises for a write with this timestamp, provided that the object is still as `seen`.
 
         Promises that do not add up to a majority are released.
@@ -75,14 +75,14 @@ class PromiseRound:
                     ]
                     self.unsettled = max([self.unsettled, *earlier])
                     in_sync.record(exchange.node, exchange.head.headers)
-            if len(in_sync.seats) == needed:
+            if len(in_sync.slots) == needed:
                 # Wait briefly for the rest: a server that promises a little later will store the write too.
                 deadline_s = min(deadline_s, green.monotonic() + self._place.settings.post_quorum_timeout)
         for exchange in pending:
             self._services.faults.failed(exchange.node, PeerTimedOut(f"no response to {PROMISE}"))
             exchange.discard()
         # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
-        is_given = len(in_sync.seats) >= needed or len(self.given) == len(members)
+        is_given = len(in_sync.slots) >= needed or len(self.given) == len(members)
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return PromiseOutcome.GIVEN
         self.withdraw(stamp, self.given)

@@ -76,7 +76,7 @@ def abort_write(
     responses: dict[int, WritePropagation] = {}
     responded: set[int] = set()
     try:
-        calls.ask_all(calls.request)
+        calls.send_all(calls.request)
         while calls.active:
             for node, head in calls.wait_for_heads():
                 # A server that does not support the request does not perform read repair either.

@@ -71,7 +71,7 @@ class ClaimedNames:
 
     def owner(self, environ: Environ, bucket: str) -> str | None:
         known = self._known.get(bucket, _NOTHING)
-        generation = self._services.generations.stamp(_generation(bucket))
+        generation = self._services.generations.current(_generation(bucket))
         is_kept = known.stamp == generation and self._services.clock.monotonic() < known.until_s
         if is_kept and self._still_holds(environ, bucket, known.owner):
             return known.owner
@@ -105,7 +105,7 @@ class ClaimedNames:
     def _changed(self, bucket: str) -> int:
         """Invalidates the name in all workers of this node, and returns its new generation."""
         self._services.generations.bump(_generation(bucket))
-        return self._services.generations.stamp(_generation(bucket))
+        return self._services.generations.current(_generation(bucket))
 
     def _claimed(self, environ: Environ, bucket: str, account: str) -> str | None:
         """Claims the name and returns its owner, or None if the claim could not be stored. Raises _TooFew."""
@@ -140,7 +140,7 @@ class ClaimedNames:
         partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
         nodes = ring.members(partition)
         path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&prefix={quoted(bucket)}/"
-        responses = [reply for reply in self._calls.ask_all(nodes, "GET", path) if isinstance(reply, Reply)]
+        responses = [reply for reply in self._calls.request_all(nodes, "GET", path) if isinstance(reply, Reply)]
         usable = [reply for reply in responses if reply.is_success or reply.status == 404]
         responded = {reply.node.index or 0 for reply in usable}
         if not usable or (is_majority and not replica_slots_of(nodes).is_majority(responded)):

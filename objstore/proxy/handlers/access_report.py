@@ -61,10 +61,10 @@ class AccessReports:
         self._infos = infos
         self.users = CombinedAccessKeys()
 
-    def is_asked(self, request: Request) -> bool:
+    def is_requested(self, request: Request) -> bool:
         return PARAMETER in request.environ.get("QUERY_STRING", "") and PARAMETER in request.query
 
-    def answer(self, request: Request, path: ClientPath) -> Response:
+    def respond(self, request: Request, path: ClientPath) -> Response:
         """Returns the report for the container at `path`. Raises BadRequest for a malformed user name."""
         environ = request.environ
         refused = _refusal(request)

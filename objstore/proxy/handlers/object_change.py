@@ -93,7 +93,7 @@ class ObjectChanges:
         self._services = services
         self._shards = ShardRouter(services)
 
-    def carry_out(
+    def execute(
         self,
         change: ObjectChange,
         comparison: ConditionalWrite | None,
@@ -102,7 +102,7 @@ class ObjectChanges:
         """Calls write() in the required order. Returns the timestamp and the result, or an error response."""
         request = change.request
         if comparison is not None:
-            return comparison.carry_out(change.stamp if _has_own_timestamp(request) else None, write)
+            return comparison.execute(change.stamp if _has_own_timestamp(request) else None, write)
         if change.is_strictly_ordered:
             return self._write_in_order(change, write)
         return write_with_retries(request, self._services.clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
@@ -115,7 +115,7 @@ class ObjectChanges:
         request, stamp = change.request, change.stamp
         for _ in range(ATTEMPTS - 1):
             written = write(WriteAttempt(stamp, WriteOrder.LAST))
-            retry_at = retry_timestamp(request, stamp, written.votes, self._services.clock.now())
+            retry_at = retry_timestamp(request, stamp, written.counted_replies, self._services.clock.now())
             if retry_at is None:
                 return stamp, written
             if is_done_by_quorum(written, request.method):
@@ -152,7 +152,7 @@ class ObjectChanges:
         promises = PromiseRound(
             self._services, change.place, self.headers(change), use_replication=change.is_replicated
         )
-        if promises.ask(stamp, ReplicaTimes(seen, seen, True)) is not PromiseOutcome.GIVEN:
+        if promises.acquire(stamp, ReplicaTimes(seen, seen, True)) is not PromiseOutcome.GIVEN:
             return None
         written = write(WriteAttempt(stamp, WriteOrder.PROMISED))
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None

@@ -60,7 +60,7 @@ class ObjectPuts:
         if conditional is not None and (request.header("expect") is not None or BEFORE_COMMIT in request.environ):
             # Check the condition before the client sends a body after 100 Continue, and before a filter changes the
             # object.
-            refused = conditional.look()
+            refused = conditional.evaluate()
             if refused is not None:
                 return refused
         body = request.body.read(length) if length else b""
@@ -82,7 +82,7 @@ class ObjectPuts:
                 headers = [*(item for item in headers if item[0] not in footers), *footers.items()]
             return writer.put(planner, headers, body, etag, attempt.order)
 
-        written = self._changes.carry_out(change, conditional, store)
+        written = self._changes.execute(change, conditional, store)
         if not isinstance(written, Response):
             return self._stored(change, *written, etag)
         if timestamps:
@@ -91,7 +91,7 @@ class ObjectPuts:
 
     def _put_large(self, change: ObjectChange, length: int | None) -> Response:
         conditional = self._changes.comparison(change)
-        refused = conditional.look() if conditional is not None else None
+        refused = conditional.evaluate() if conditional is not None else None
         if refused is not None:
             return refused
         change, upload = self._opened(change, length, is_strong=conditional is not None)

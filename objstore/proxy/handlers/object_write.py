@@ -89,7 +89,7 @@ class ObjectWrites:
             plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
             return self._changes.writer(change).post(plan, attempt.order)
 
-        written = self._changes.carry_out(change, self._changes.comparison(change), describe)
+        written = self._changes.execute(change, self._changes.comparison(change), describe)
         if isinstance(written, Response):
             return written
         timestamp, write = written
@@ -100,7 +100,7 @@ class ObjectWrites:
                 return self._not_found(change, timestamp, write)
             if change.place.settings.is_strong:
                 # The read has repaired the object, so a majority now has it.
-                written = self._changes.carry_out(change._replace(stamp=timestamp), None, describe)
+                written = self._changes.execute(change._replace(stamp=timestamp), None, describe)
                 if isinstance(written, Response):
                     return written
                 timestamp, write = written
@@ -138,7 +138,7 @@ class ObjectWrites:
         if isinstance(authorized, Response):
             return authorized
         change = self._change(request, path, *authorized, may_expire=False)
-        written = self._changes.carry_out(change, self._changes.comparison(change), partial(self._remove, change))
+        written = self._changes.execute(change, self._changes.comparison(change), partial(self._remove, change))
         if isinstance(written, Response):
             return written
         timestamp, write = written
@@ -154,7 +154,7 @@ class ObjectWrites:
         """Returns the policy index and the container's info if the client may change the object, or else an error."""
         account, container, _ = _names(path)
         if request.method == "PUT":
-            info = self._deletions.settled(request, account, container)
+            info = self._deletions.wait_for_info(request, account, container)
         else:
             info = self._infos.container(request.environ, account, container)
         denied = denial(request, info.write_acl, info)

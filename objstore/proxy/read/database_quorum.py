@@ -46,9 +46,9 @@ class DatabaseQuorumRead:
     def run(self) -> None:
         calls = self._calls
         needed = self._needed
-        calls.ask_next(calls.request)
+        calls.send_next(calls.request)
         for _ in range(needed - 1):
-            calls.ask_next(calls.how_new)
+            calls.send_next(calls.how_new)
         try:
             for _ in calls.nodes:
                 self._collect_responses()
@@ -86,7 +86,7 @@ class DatabaseQuorumRead:
             is_enough = self._is_majority(counted) and self._first is not None
             if is_enough and any(digest != NO_DATABASE for digest in counted.values()):
                 return
-            if not calls.active and not calls.ask_next(calls.how_new if self._first else calls.request):
+            if not calls.active and not calls.send_next(calls.how_new if self._first else calls.request):
                 if self._first is not None or not self._resend_request():
                     return
 
@@ -94,7 +94,7 @@ class DatabaseQuorumRead:
         calls, primary = self._calls, exchange.node.index or 0
         if calls.is_unknown(exchange):
             self.is_unknown = True
-        elif not calls.is_answered(exchange):
+        elif not calls.check_response(exchange):
             self._digests.pop(primary, None)
             self.voters.lose(exchange.node)
         elif primary in self._excluded:
@@ -113,7 +113,7 @@ class DatabaseQuorumRead:
     def _resend_request(self) -> bool:
         """Sends the request to a replica that has reported its digest, after the first choice has failed."""
         calls = self._calls
-        return any(calls.ask(calls.nodes[primary], calls.request) for primary in self._digests)
+        return any(calls.send(calls.nodes[primary], calls.request) for primary in self._digests)
 
     def _exclude(self, primary: int) -> None:
         """Stops counting a member, and discards the response that the failed attempt may have left."""
@@ -138,7 +138,7 @@ class DatabaseQuorumRead:
                 repaired = calls.try_repair_push(calls.nodes[other], [primary])
                 if not repaired:
                     return other if repaired is None else primary
-            if not calls.ask(calls.nodes[primary], calls.request):
+            if not calls.send(calls.nodes[primary], calls.request):
                 return primary
             while calls.active and self._first is None:
                 for exchange in calls.wait():

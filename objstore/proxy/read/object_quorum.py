@@ -53,7 +53,7 @@ class LocalQuorumRead:
         self.status = found.head.status
         self.heads: dict[int, dict[str, str]] = {}
         self.winner = BackendExchange(node, slot=0, interim=False)
-        self.winner.settle(request, found)
+        self.winner.complete_locally(request, found)
 
 
 class ObjectQuorumRead:
@@ -79,9 +79,9 @@ class ObjectQuorumRead:
 
     def run(self) -> None:
         calls, quorum = self._calls, self._quorum
-        calls.ask_next(calls.request)
+        calls.send_next(calls.request)
         for _ in range((len(calls.nodes) if self._is_thorough else quorum.majority) - 1):
-            calls.ask_next(calls.how_new)
+            calls.send_next(calls.how_new)
         try:
             if self._is_thorough:
                 self._repair_all()
@@ -125,7 +125,7 @@ class ObjectQuorumRead:
         self._in_sync.record(full.node, one.headers)
         self._in_sync.record(short.node, other.headers)
         is_same = all(one.headers.get(name) == other.headers.get(name) for name in _TIMESTAMPS)
-        return is_same and len(self._in_sync.seats) == 2
+        return is_same and len(self._in_sync.slots) == 2
 
     def _collect_responses(self) -> tuple[int, ...]:
         """Collects responses until the version is decided. Returns the members that have it, or () if none is left to
@@ -135,7 +135,7 @@ class ObjectQuorumRead:
                 self._record(exchange)
             if self._quorum.is_quorate and (holders := self._quorum.holders()):
                 return holders
-            if not self._calls.active and not self._calls.ask_next(self._calls.how_new):
+            if not self._calls.active and not self._calls.send_next(self._calls.how_new):
                 return ()
 
     def _is_acceptable(self, holders: tuple[int, ...]) -> bool:
@@ -157,11 +157,11 @@ class ObjectQuorumRead:
         calls, node = self._calls, exchange.node
         primary = node.index or 0
         if calls.is_unknown(exchange):
-            calls.ask(node, calls.how_new)  # This time as a HEAD.
+            calls.send(node, calls.how_new)  # This time as a HEAD.
             return
-        if not calls.is_answered(exchange):
+        if not calls.check_response(exchange):
             self._lose(primary)
-            calls.ask_next(calls.how_new)
+            calls.send_next(calls.how_new)
             return
         head = exchange.head
         assert head is not None
@@ -181,7 +181,7 @@ class ObjectQuorumRead:
         if full is None or (full.node.index or 0) not in holders:
             self._drop_full()
             for holder in holders:
-                if self._calls.ask(self._calls.nodes[holder], self._calls.request):
+                if self._calls.send(self._calls.nodes[holder], self._calls.request):
                     break
                 self._lose(holder)
             return False
@@ -208,7 +208,7 @@ class ObjectQuorumRead:
                 self._quorum.brought(push.holder, primary)
             else:
                 self._lose(primary)
-                calls.ask(calls.nodes[primary], calls.how_new)
+                calls.send(calls.nodes[primary], calls.how_new)
             self._drop_full_of(primary)
         return True
 

@@ -81,18 +81,18 @@ class PrimaryCalls:
         self._waiting = deque(primaries)
         self.active: list[BackendExchange] = []
 
-    def ask_next(self, request: BackendRequest) -> bool:
+    def send_next(self, request: BackendRequest) -> bool:
         """Sends the request to the next reachable member. Returns False if none is left."""
         while self._waiting:
-            if self.ask(self._waiting.popleft(), request):
+            if self.send(self._waiting.popleft(), request):
                 return True
         return False
 
-    def ask_all(self, request: BackendRequest) -> None:
+    def send_all(self, request: BackendRequest) -> None:
         while self._waiting:
-            self.ask(self._waiting.popleft(), request)
+            self.send(self._waiting.popleft(), request)
 
-    def ask(self, node: ReplicaLocation, request: BackendRequest) -> bool:
+    def send(self, node: ReplicaLocation, request: BackendRequest) -> bool:
         if request.method == TIMES and node in self._context.plain:
             request = request._replace(method="HEAD")
         exchange = self._context.caller.start(node, request, use_replication=self._use_replication)
@@ -124,14 +124,14 @@ class PrimaryCalls:
         heads = []
         for exchange in self.wait(until_s):
             if not self.is_unknown(exchange):
-                if not self.is_answered(exchange):
+                if not self.check_response(exchange):
                     continue
                 self.let_go(exchange)
             assert exchange.head is not None
             heads.append((exchange.node, exchange.head))
         return heads
 
-    def is_answered(self, exchange: BackendExchange) -> bool:
+    def check_response(self, exchange: BackendExchange) -> bool:
         """Returns False for a failure or a 5xx response, and counts that against the replica."""
         if exchange.head is None:
             assert exchange.failure is not None
@@ -168,7 +168,7 @@ class PrimaryCalls:
         exchange = self._context.caller.start(holder, request, use_replication=self._use_replication)
         if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + self._times.answer_s):
             exchange.fail(PeerTimedOut(f"no response to {SPREAD}"))
-        if not self.is_answered(exchange):
+        if not self.check_response(exchange):
             return None
         assert exchange.head is not None
         repaired = [ids[each] for each in devices_in(exchange.head.headers.get(TO)) if each in ids]
@@ -199,7 +199,7 @@ class PrimaryCalls:
         if self._waiting and self._times.concurrency_s is not None:
             for exchange in self.active:
                 self._context.faults.silent(exchange.node)
-            self.ask_next(self.how_new)
+            self.send_next(self.how_new)
             return
         now_s = green.monotonic()
         for exchange in list(self.active):

@@ -112,9 +112,9 @@ class ShardReads:
         pages: list[list[ObjectRow]] = []
         in_sync, response_count = InSyncReplicas(calls.seats), 0
         has_shards = is_unsupported = False
-        calls.ask_all(calls.request)
+        calls.send_all(calls.request)
         while calls.active:
-            for exchange in filter(calls.is_answered, calls.wait()):
+            for exchange in filter(calls.check_response, calls.wait()):
                 assert exchange.head is not None
                 status, headers = exchange.head.status, exchange.head.headers
                 if headers.get(RECORD_TYPE) == shard_range.ROWS:
@@ -129,7 +129,7 @@ class ShardReads:
                         continue
                 response_count += 1
                 in_sync.record(exchange.node, headers)
-            has_quorum = len(in_sync.seats) >= calls.seats.majority or response_count == len(calls.nodes)
+            has_quorum = len(in_sync.slots) >= calls.seats.majority or response_count == len(calls.nodes)
             if pages and (has_quorum or not place.settings.is_strong):
                 return ShardRows(pages, has_shards)
         if is_unsupported:

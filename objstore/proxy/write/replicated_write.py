@@ -120,7 +120,7 @@ class ReplicatedWrite:
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
 
     @property
-    def votes(self) -> Sequence[WriteReply]:
+    def counted_replies(self) -> Sequence[WriteReply]:
         """The responses as strong consistency counts them: a stale primary appears as a handoff."""
         if self._pair:
             return [reply._replace(is_primary=self._is_counted(reply)) for reply in self.replies]
@@ -131,7 +131,7 @@ class ReplicatedWrite:
 
     @property
     def shared_slot_replies(self) -> Sequence[WriteReply]:
-        """The responses of the in-sync members of the shared slot, whichever of them represents it in `votes`."""
+        """The responses of the shared slot's in-sync members, whichever one represents it in `counted_replies`."""
         return [reply for reply in self._pair.values() if STALE not in reply.headers]
 
     def _is_counted(self, reply: WriteReply) -> bool:
@@ -212,7 +212,7 @@ class ReplicatedWrite:
             request = requests[slot]
             etag = etag or next((value for name, value in request.headers if name == "Etag"), "")
             if request.method == "DELETE" or (request.method == "PUT" and etag):
-                self.replicas.tell(self.stored[slot], takeover_request(request, footers, etag), self.times.lend_s)
+                self.replicas.notify(self.stored[slot], takeover_request(request, footers, etag), self.times.lend_s)
 
     def _progress(self) -> WriteProgress:
         return progress_of(
@@ -249,7 +249,7 @@ class ReplicatedWrite:
                 if all(replicas.state(exchange.slot) in SERVED for exchange in replicas.active):
                     break
                 give_up_s = handoff_at_s = min(give_up_s, green.monotonic() + post_quorum_s)
-            for exchange in replicas.settled(handoff_at_s):
+            for exchange in replicas.wait_completed(handoff_at_s):
                 self._record(exchange)
             found = progress()
             now_s = green.monotonic()
@@ -272,7 +272,7 @@ class ReplicatedWrite:
         if self._has_tried_handoffs or not (absent := self.quorum.absent):
             return False
         self._has_tried_handoffs = True
-        return self.replicas.ask_further(absent)
+        return self.replicas.send_to_handoffs(absent)
 
     def _record(self, exchange: BackendExchange) -> None:
         replicas, slot, head = self.replicas, exchange.slot, exchange.head
@@ -299,9 +299,9 @@ class ReplicatedWrite:
     def _count(self, node: ReplicaLocation, reply: WriteReply) -> None:
         seat, slot = node.index, reply.slot
         if seat is None or not self.quorum.is_strong:
-            return self.quorum.vote(slot, reply.status, is_primary=reply.is_primary)
+            return self.quorum.record(slot, reply.status, is_primary=reply.is_primary)
         self._in_sync.record(node, reply.headers)
-        in_sync = self._in_sync.seats
+        in_sync = self._in_sync.slots
         for former in self._counted_slots.keys() - in_sync:
             self.quorum.hold(self._counted_slots.pop(former))
         if self.seats is not None and seat in self.seats.pair:
@@ -313,7 +313,7 @@ class ReplicatedWrite:
             reply = self._representative = max(self.shared_slot_replies or self._pair.values(), key=self._precedence)
         if seat in in_sync:
             self._counted_slots[seat] = slot
-        return self.quorum.vote(slot, reply.status, has_vote=seat in in_sync)
+        return self.quorum.record(slot, reply.status, has_vote=seat in in_sync)
 
     def _precedence(self, reply: WriteReply) -> tuple[bool, bool, bool, int]:
         """Returns the sort key that picks the response of a shared slot, which has applied a write only if both members

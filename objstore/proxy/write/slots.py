@@ -22,7 +22,7 @@ from objstore.runtime import green
 
 
 class WriteSlots:
-    """The slots of one write. Call start() once, then fetch exchanges with settled() and report their outcomes.
+    """The slots of one write. Call start() once, then fetch exchanges with wait_completed() and report their outcomes.
 
     A slot is the number of a replica. Slots beyond the replica count hold extra recipients, which get the first slot's
     request and are never replaced. The source of a moving replica is one of them, but gets the request of its
@@ -61,7 +61,7 @@ class WriteSlots:
             if exchange is not None:
                 self._send(exchange)
 
-    def settled(self, deadline_s: float) -> list[BackendExchange]:
+    def wait_completed(self, deadline_s: float) -> list[BackendExchange]:
         """Waits for exchanges to complete and returns them; they are no longer active. Returns [] at the deadline."""
         completed = wait_for_completed(self.active, deadline_s)
         for exchange in completed:
@@ -110,7 +110,7 @@ class WriteSlots:
                     self._dispatch(exchange.slot, node)
         return len(self.active) > count
 
-    def ask_further(self, slots: Iterable[int]) -> bool:
+    def send_to_handoffs(self, slots: Iterable[int]) -> bool:
         """Sends the request of each of these slots to the next handoff. Returns False if no request was sent."""
         count = len(self.active)
         for slot in slots:
@@ -121,7 +121,7 @@ class WriteSlots:
         """Allows error-limited replicas as handoffs, and tries them for vacant slots. Returns True if one was
         reached."""
         self._handoffs, self._error_limited = chain(self._handoffs, self._error_limited), ()
-        return self.ask_further(sorted(self.in_states(SlotState.VACANT)))
+        return self.send_to_handoffs(sorted(self.in_states(SlotState.VACANT)))
 
     def skip_error_limited(self) -> None:
         """Excludes error-limited replicas from this write, even as a last resort."""
@@ -144,7 +144,7 @@ class WriteSlots:
             self.happened(exchange.slot, SlotEvent.GIVEN_UP)
             exchange.discard()
 
-    def tell(self, node: ReplicaLocation, request: BackendRequest, patience_s: float) -> None:
+    def notify(self, node: ReplicaLocation, request: BackendRequest, patience_s: float) -> None:
         """Sends one more request to a replica and ignores the result."""
         exchange = self._caller.start(node, request, use_replication=self._use_replication)
         if exchange.failure is None:

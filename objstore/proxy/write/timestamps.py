@@ -81,7 +81,7 @@ def is_done_by_quorum(written: ReplicatedWrite, method: str) -> bool:
 
 def applied_responses(written: ReplicatedWrite, method: str) -> list[WriteReply]:
     """Returns the responses of the in-sync primaries that have applied the write without a conflict."""
-    done = [reply for reply in written.votes if reply.is_primary and is_done(method, reply.status)]
+    done = [reply for reply in written.counted_replies if reply.is_primary and is_done(method, reply.status)]
     return [reply for reply in done if not _conflict_of(reply).is_set()]
 
 

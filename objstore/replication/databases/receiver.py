@@ -248,7 +248,11 @@ def _check_received(database: Database, arguments: list[Any], secrets: HashSecre
             fs.unlink(path)
         return problem
 
-    problem = database.shared.threads.run(location.device_path, check) if database.look(os.path.lexists, path) else ""
+    problem = (
+        database.shared.threads.run(location.device_path, check)
+        if database.read_in_thread(os.path.lexists, path)
+        else ""
+    )
     if problem:
         database.shared.logger.error("hash=%s file=%r reason=%r: rejected a peer's file", location.hash, path, problem)
         raise BadRequest(f"the file is refused: {problem}")

@@ -166,7 +166,7 @@ class ReplicationHooks(Protocol):
         """Returns whether a database that was deleted long ago has no outstanding work, and so may be removed."""
         ...
 
-    def settle(self, database: Database) -> None:
+    def after_exchange(self, database: Database) -> None:
         """Runs after the exchange, during which other replicas may have changed the database or it may have been
         removed."""
         ...
@@ -409,7 +409,7 @@ class DatabaseReplicator:
         if more:
             state = self._state(database)
         self._send(database, state, before, counts, stamps)
-        self.kindred.settle(database)
+        self.kindred.after_exchange(database)
         for other in more:
             counts.update(self.replicate(other))
 

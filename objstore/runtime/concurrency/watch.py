@@ -138,7 +138,7 @@ class Watch:
 
 
 class ManualWatch(Watch):
-    """A Watch for an event that has no descriptor. The code that detects the event calls tell()."""
+    """A Watch for an event that has no descriptor. The code that detects the event calls notify()."""
 
     __slots__ = ()
 
@@ -149,7 +149,7 @@ class ManualWatch(Watch):
         self.is_readable = self.is_writable = self.has_hung_up = False
         self._reactor = _Reactor.of_this_hub()
 
-    def tell(self) -> None:
+    def notify(self) -> None:
         """Wakes the current waiter, or ends the next wait immediately if there is none. Must be called in the hub."""
         reader = self.reader
         if reader is None:

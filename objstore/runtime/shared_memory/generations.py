@@ -24,7 +24,7 @@ _PID_MASK = (1 << 20) - 1
 
 
 class Generations:
-    """The shared table. stamp() and bump() never block and never fail."""
+    """The shared table. current() and bump() never block and never fail."""
 
     def __init__(self, slot_count: int = _SLOTS) -> None:
         self._memory = mmap.mmap(-1, slot_count * _SLOT_BYTES)
@@ -34,7 +34,7 @@ class Generations:
         self.id = 1 + int.from_bytes(os.urandom(6))
         """Distinguishes the processes that share this table from all others."""
 
-    def stamp(self, name: str) -> int:
+    def current(self, name: str) -> int:
         """Returns the current generation of a name. Read it before fetching the value to be cached."""
         return self._slots[self._slot(name)]
 

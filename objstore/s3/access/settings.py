@@ -17,7 +17,7 @@ _PREFIX = "x-container-sysmeta-"
 
 def authorized_info(call: S3Call) -> ContainerInfo:
     """Authorizes the client's operation, then returns fresh information about the bucket. Raises S3Error."""
-    response = call.ask("HEAD")
+    response = call.subrequest("HEAD")
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -35,7 +35,7 @@ def store(call: S3Call, values: Mapping[str, str], headers: Mapping[str, str] | 
     headers: Further headers to set on the container.
     """
     named = {f"{_PREFIX}{name}": value for name, value in values.items()}
-    response = call.ask("POST", headers={**named, **(headers or {})}, is_authorized=True)
+    response = call.subrequest("POST", headers={**named, **(headers or {})}, is_authorized=True)
     if not response.is_success:
         raise call.failure(response)
     response.discard()

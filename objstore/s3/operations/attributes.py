@@ -23,7 +23,7 @@ def read(call: S3Call) -> Response:
     requested = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
     if not requested or requested - _NAMES:
         raise S3Error("InvalidArgument", f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}.")
-    response = call.ask("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
+    response = call.subrequest("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
     if not response.is_success:
         raise call.failure(response)
     response.discard()

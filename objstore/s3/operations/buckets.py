@@ -79,7 +79,7 @@ def create(call: S3Call) -> Response:
         if call.settings.location != DEFAULT_LOCATION:
             raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
     else:
-        response = call.ask("PUT", account=account, headers=headers)
+        response = call.subrequest("PUT", account=account, headers=headers)
         if not response.is_success:
             if names is not None:
                 names.release(bucket, account)
@@ -107,7 +107,7 @@ def _configured(call: S3Call, body: bytes) -> dict[str, str]:
 
 def _check_rights(call: S3Call, account: str) -> None:
     """Raises S3Error if the client is not permitted to create the bucket, which already exists."""
-    response = call.ask("HEAD", account=account)
+    response = call.subrequest("HEAD", account=account)
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -125,7 +125,7 @@ def _check_location(call: S3Call, location: str) -> None:
 
 
 def head(call: S3Call) -> Response:
-    response = call.ask("HEAD")
+    response = call.subrequest("HEAD")
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -134,7 +134,7 @@ def head(call: S3Call) -> Response:
 
 def delete(call: S3Call) -> Response:
     account = call.account
-    response = call.ask("DELETE")
+    response = call.subrequest("DELETE")
     if response.status == HTTPStatus.CONFLICT:
         response.discard()
         raise S3Error("BucketNotEmpty", fields={"BucketName": call.bucket})
@@ -148,7 +148,7 @@ def delete(call: S3Call) -> Response:
 
 
 def location(call: S3Call) -> Response:
-    response = call.ask("HEAD")
+    response = call.subrequest("HEAD")
     if not response.is_success:
         raise call.failure(response)
     response.discard()

@@ -74,7 +74,9 @@ class CopySource:
             conditions.pop("if-unmodified-since", None)  # If-Match overrides the date.
         if conditions:
             conditions[ETAG_IS_AT] = etags.STORED
-        head = partial(call.ask, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query)
+        head = partial(
+            call.subrequest, "HEAD", account=self.account, bucket=self.bucket, key=self.key, query=self.query
+        )
         response = conditional_read(lambda headers: head(headers=headers), conditions)
         response.discard()
         if response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
@@ -130,7 +132,7 @@ def _checksum_of_copy(call: S3Call, source: CopySource, found: Mapping[str, str]
     if not algorithm or (stored is not None and (stored.algorithm, stored.type) == (algorithm, checksums.FULL_OBJECT)):
         return stored
     headers = {"x-newest": "true", "if-match": found["etag"]}
-    read = call.ask(
+    read = call.subrequest(
         "GET", account=source.account, bucket=source.bucket, key=source.key, query=source.query, headers=headers
     )
     hasher, size = checksums.hasher(algorithm), 0

@@ -91,7 +91,7 @@ def preflight(call: S3Call, account: str | None) -> Response:
     rule = None if headers is None else rules.rule_for(origin, method, headers)
     if rule is None or headers is None:
         raise S3Error("AccessForbidden", "No CORS rule of the bucket allows this origin, method and headers.")
-    return Response(HTTPStatus.OK, rule.answer(origin, headers))
+    return Response(HTTPStatus.OK, rule.response_headers(origin, headers))
 
 
 def with_cors_headers(call: S3Call, operation: Callable[[S3Call], Response]) -> Response:
@@ -114,7 +114,7 @@ def _cors_headers(call: S3Call) -> dict[str, str]:
     except S3Error:
         return {}
     rule = rules.rule_for(origin, call.method) if rules is not None else None
-    return {} if rule is None else rule.answer(origin)
+    return {} if rule is None else rule.response_headers(origin)
 
 
 def _rules(info: ContainerInfo) -> CorsRules | None:

@@ -84,7 +84,7 @@ def remove(call: S3Call, doomed: DeleteTarget) -> DeletedObject:
         replace(condition, sees_markers=True).check()
     if call.target.key is None:
         facts = {CONDITION: condition.refusal} if condition is not None else None
-        response = call.ask("DELETE", key=doomed.key, query=query, facts=facts)
+        response = call.subrequest("DELETE", key=doomed.key, query=query, facts=facts)
     else:
         response = call.forward("DELETE", query=query, condition=condition)
     # A missing object counts as deleted unless an ETag was required. An object that was replaced concurrently counts as
@@ -124,7 +124,7 @@ class _Guard(conditions.Precondition):
             return
         call, key = self.call, self.doomed.key
         query = query_of_version(version_id)
-        response = call.ask("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
+        response = call.subrequest("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
         response.discard()
         if response.is_success:
             condition.check(response.headers)

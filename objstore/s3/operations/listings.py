@@ -52,7 +52,7 @@ def _version_1(call: S3Call) -> Response:
     ]
     if page.is_truncated and delimiter:
         head.append(("NextMarker", encode(page.last)))
-    return page.answer(head, call.owner)
+    return page.render(head, call.owner)
 
 
 def _version_2(call: S3Call) -> Response:
@@ -73,7 +73,7 @@ def _version_2(call: S3Call) -> Response:
     ]
     if page.is_truncated:
         head.append(("NextContinuationToken", urlsafe_b64encode(page.last.encode("utf-8", "surrogateescape")).decode()))
-    return page.answer(head, call.owner if query.get("fetch-owner", "").lower() == "true" else None)
+    return page.render(head, call.owner if query.get("fetch-owner", "").lower() == "true" else None)
 
 
 def _marker_of(token: str) -> str:
@@ -122,7 +122,7 @@ class ObjectPage:
             "delimiter": delimiter,
         }
         query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-        response = call.ask("GET", query=f"format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
+        response = call.subrequest("GET", query=f"format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
         if not response.is_success:
             raise call.failure(response)
         is_text = not isinstance(response.body, ListingRows)
@@ -136,7 +136,7 @@ class ObjectPage:
     def count(self) -> int:
         return len(self.objects.names) + len(self.prefixes)
 
-    def answer(self, head: Sequence[tuple[str, Content]], owner: str | None) -> Response:
+    def render(self, head: Sequence[tuple[str, Content]], owner: str | None) -> Response:
         """Renders the page. If owner is given, it is shown as the owner of every object."""
         shown = "" if owner is None else element("Owner", [("ID", owner), ("DisplayName", owner)])
         sizes, etags, names, modified = self.objects

@@ -28,7 +28,7 @@ _DELETED_TYPE = "application/x-deleted;"
 
 def versioning(call: S3Call) -> Response:
     # Clients read the state right after changing it, so the newest replica is used.
-    response = call.ask("HEAD", headers={"X-Newest": "true"})
+    response = call.subrequest("HEAD", headers={"X-Newest": "true"})
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -46,7 +46,7 @@ def switch(call: S3Call) -> Response:
         raise S3Error("IllegalVersioningConfigurationException")
     if state not in _STATES:
         raise S3Error("MalformedXML", f"Status must be Enabled or Suspended, not {state[:64]!r}.")
-    response = call.ask("POST", headers={_ENABLED: _STATES[state]})
+    response = call.subrequest("POST", headers={_ENABLED: _STATES[state]})
     if response.status == HTTPStatus.PRECONDITION_FAILED:
         response.discard()
         raise not_implemented("versioning")
@@ -100,7 +100,7 @@ def _rows(call: S3Call, limit: int, prefix: str, **others: str) -> list[Row]:
     """Returns the rows of one page of the versions listing. Raises S3Error."""
     parameters = {"limit": str(limit), "prefix": prefix, **others}
     query = "&".join([f"{name}={quoted(value)}" for name, value in parameters.items() if value])
-    response = call.ask("GET", query=f"versions&format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
+    response = call.subrequest("GET", query=f"versions&format=json&{query}", facts={keys.ACCEPTS_ROWS: True})
     if response.status == HTTPStatus.BAD_REQUEST:
         response.discard()
         raise S3Error("InvalidArgument", "The version id is not valid.")

@@ -89,7 +89,7 @@ class CorsRule:
             for name in set(map(str.lower, headers))
         )
 
-    def answer(self, origin: str, headers: Sequence[str] = ()) -> dict[str, str]:
+    def response_headers(self, origin: str, headers: Sequence[str] = ()) -> dict[str, str]:
         """Returns the CORS response headers, with lower-case names.
 
         Browser credentials are never allowed, because only a signature identifies an S3 client.

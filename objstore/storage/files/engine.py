@@ -188,7 +188,7 @@ class DiskEngine:
                     if found is not None and found.timestamp == timestamp:
                         self.fs.unlink(path)
 
-    def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         layout = self._layout(address.device)
         with disk_errors(address.device):
             # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.

@@ -127,7 +127,7 @@ class MemoryEngine:
                 if key in promises and promises[key].timestamp == timestamp:
                     del promises[key]
 
-    def unkept(self, address: ObjectAddress) -> list[UnresolvedPromise]:
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         drive, key = self.drive(address.device), _promise_key(address)
         with drive.lock:
             return unresolved_promises(drive.promises.get(key), drive.earlier_promises.get(key), self._boot_time())

@@ -67,8 +67,8 @@ def test_no_name_leads_out_of_the_drives_of_a_node(nodes):
     for name in ("../d2", "..", "d/2", "d%2f2"):
         for ask in (
             lambda name=name: client.prepare(client.members.named("n2"), name, may_have_data=True),
-            lambda name=name: client.look(client.members.named("n2"), [name], ""),
-            lambda name=name: client.look(client.members.named("n2"), [], name),
+            lambda name=name: client.inspect_drives(client.members.named("n2"), [name], ""),
+            lambda name=name: client.inspect_drives(client.members.named("n2"), [], name),
         ):
             with pytest.raises(DomainError, match="expected the name of a drive"):
                 run.blocking(ask)
@@ -106,7 +106,7 @@ def _id(node, name):
 
 def look(node, name, held):
     client = node.client()
-    return client.look(client.members.named(name), held, "")
+    return client.inspect_drives(client.members.named(name), held, "")
 
 
 def test_a_drive_of_another_node_is_replaced(nodes):

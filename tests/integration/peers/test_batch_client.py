@@ -58,7 +58,7 @@ def methods(heard):
 
 def test_the_questions_to_a_node_go_in_one_request_and_come_back_in_order(peers, client):
     (first, heard), (second, other) = peers(three()), peers(three(503))
-    answers = client.ask(questions(first, second))
+    answers = client.query(questions(first, second))
     assert [(each.node.id, each.status) for each in answers] == [
         (first.id, 200), (second.id, 503), (first.id, 404), (second.id, 404), (first.id, 204), (second.id, 204),
     ]  # fmt: skip
@@ -70,13 +70,13 @@ def test_the_questions_to_a_node_go_in_one_request_and_come_back_in_order(peers,
 
 def test_a_single_question_is_asked_as_it_is(peers, client):
     node, heard = peers(said(204))
-    assert [each.status for each in client.ask(questions(node, count=1, method="DELETE"))] == [204]
+    assert [each.status for each in client.query(questions(node, count=1, method="DELETE"))] == [204]
     assert methods(heard) == [b"DELETE"]
 
 
 def test_more_than_one_request_takes_are_several(peers, client):
     node, heard = peers(said(503))
-    assert {each.status for each in client.ask(questions(node, count=REQUESTS_AT_MOST + 2))} == {503}
+    assert {each.status for each in client.query(questions(node, count=REQUESTS_AT_MOST + 2))} == {503}
     assert methods(heard) == [b"BATCH"] * 2
 
 
@@ -85,18 +85,18 @@ def test_a_server_that_does_not_know_it_is_asked_one_by_one_and_for_a_while_not_
     peers, client, clock, status
 ):
     node, heard = peers(said(status))
-    assert {each.status for each in client.ask(questions(node, count=12))} == {status}
+    assert {each.status for each in client.query(questions(node, count=12))} == {status}
     assert sorted(methods(heard)) == [b"BATCH"] + [b"HEAD"] * 12
-    client.ask(questions(node, count=2))
+    client.query(questions(node, count=2))
     assert methods(heard).count(b"BATCH") == 1
     clock.advance(RETRY_BATCH_S + 1)
-    client.ask(questions(node, count=2))
+    client.query(questions(node, count=2))
     assert methods(heard).count(b"BATCH") == 2
 
 
 def test_what_a_node_says_of_all_is_the_answer_to_each(peers, client):
     node, heard = peers(said(503, b"busy"))
-    assert [(each.status, each.body) for each in client.ask(questions(node))] == [(503, b"busy")] * 3
+    assert [(each.status, each.body) for each in client.query(questions(node))] == [(503, b"busy")] * 3
     assert methods(heard) == [b"BATCH"]
 
 
@@ -105,10 +105,10 @@ def test_what_a_node_says_of_all_is_the_answer_to_each(peers, client):
 )
 def test_a_node_that_breaks_off_or_lies_has_answered_nothing(peers, client, piece):
     (broken, _), (fine, _) = peers(piece), peers(three())
-    answers = client.ask(questions(broken, fine))
+    answers = client.query(questions(broken, fine))
     assert all(isinstance(each, NodeFailure) for each in answers[::2])
     assert [each.status for each in answers[1::2]] == [200, 404, 204]
 
 
 def test_nothing_is_asked_for_no_questions(client):
-    assert client.ask([]) == []
+    assert client.query([]) == []

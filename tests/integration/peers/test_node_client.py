@@ -36,7 +36,7 @@ def until(condition):
 def test_a_question_reaches_the_replication_address_with_what_every_request_says(peers):
     node, heard = peers(OK)
     client = NodeClient("tester", PATIENT, headers=[("X-Always", "yes")])
-    answer = client.ask(node, "GET", "/7/a/c?format=json", [("X-This", "time")])
+    answer = client.request(node, "GET", "/7/a/c?format=json", [("X-This", "time")])
     assert answer == Reply(node, 200, {"content-length": "5"}, b"hello")
     head, *lines = bytes(heard).decode().split("\r\n")
     assert head == "GET /sdb1/7/a/c?format=json HTTP/1.1"
@@ -48,7 +48,7 @@ def test_every_node_answers_for_itself_in_the_order_asked(peers):
     first, _ = peers(OK)
     broken, _ = peers(None)
     refused, _ = peers(b"HTTP/1.1 507 No\r\nContent-Length: 0\r\n\r\n")
-    answers = NodeClient("tester", PATIENT).ask_all([first, broken, refused], "GET", "/7/a/c")
+    answers = NodeClient("tester", PATIENT).request_all([first, broken, refused], "GET", "/7/a/c")
     assert [getattr(answer, "status", None) for answer in answers] == [200, None, 507]
     assert isinstance(answers[1], NodeFailure) and "closed" in answers[1].reason
 
@@ -72,7 +72,7 @@ def test_every_node_answers_for_itself_in_the_order_asked(peers):
 )
 def test_an_answer_that_is_none_is_a_failure_that_names_the_node(peers, pieces, problem):
     node, _ = peers(*pieces)
-    answer = NodeClient("tester", PATIENT).ask(node, "GET", "/7", answer_bytes_max=1000)
+    answer = NodeClient("tester", PATIENT).request(node, "GET", "/7", answer_bytes_max=1000)
     assert isinstance(answer, NodeFailure)
     assert "/sdb1" in answer.reason and problem in answer.reason
 
@@ -80,14 +80,14 @@ def test_an_answer_that_is_none_is_a_failure_that_names_the_node(peers, pieces, 
 def test_who_says_nothing_costs_one_deadline_and_not_one_for_each(peers):
     silent = [peers()[0] for _ in range(3)]
     good, _ = peers(OK)
-    answers = NodeClient("tester", NO_PATIENCE).ask_all([*silent, good], "GET", "/7")
+    answers = NodeClient("tester", NO_PATIENCE).request_all([*silent, good], "GET", "/7")
     assert [isinstance(answer, NodeFailure) and answer.is_timeout for answer in answers[:3]] == [True] * 3
 
 
 def test_a_body_that_drips_ends_at_its_deadline(peers):
     """Each byte comes in time, the whole never does."""
     node, _ = peers(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n", *[b"x"] * 1_000_000)
-    answer = NodeClient("tester", Timeouts(20.0, 0.05)).ask(node, "GET", "/7")
+    answer = NodeClient("tester", Timeouts(20.0, 0.05)).request(node, "GET", "/7")
     assert isinstance(answer, NodeFailure) and answer.is_timeout
 
 
@@ -95,11 +95,11 @@ def test_a_node_that_let_a_deadline_pass_is_left_alone_for_a_while(peers):
     node, heard = peers()
     clock = SimClock()
     client = NodeClient("tester", NO_PATIENCE, unresponsive=RecentTimeouts(clock.monotonic))
-    assert isinstance(client.ask(node, "GET", "/7/first"), NodeFailure)
-    again = client.ask(node, "GET", "/7/second")
+    assert isinstance(client.request(node, "GET", "/7/first"), NodeFailure)
+    again = client.request(node, "GET", "/7/second")
     assert isinstance(again, NodeFailure) and "after a recent timeout" in again.reason
     clock.advance(11)
-    client.ask(node, "GET", "/7/third")
+    client.request(node, "GET", "/7/third")
     until(lambda: b"/7/third" in heard)
     assert b"/7/first" in heard and b"/7/second" not in heard
 
@@ -110,11 +110,11 @@ def test_a_refused_connection_is_no_silence():
         node = raw_node(closed.getsockname()[1])
     client = NodeClient("tester", PATIENT, unresponsive=RecentTimeouts(SimClock().monotonic))
     for _ in range(2):
-        answer = client.ask(node, "GET", "/7")
+        answer = client.request(node, "GET", "/7")
         assert isinstance(answer, NodeFailure) and not answer.is_timeout
 
 
 def test_interim_answers_without_end_are_no_answer(peers):
     node, _ = peers(*[b"HTTP/1.1 100 Continue\r\n\r\n" * 1000] * 1000)
-    answer = NodeClient("tester", PATIENT).ask(node, "GET", "/7")
+    answer = NodeClient("tester", PATIENT).request(node, "GET", "/7")
     assert isinstance(answer, NodeFailure) and "interim" in answer.reason

@@ -127,7 +127,7 @@ def test_a_repair_push_of_an_object_reports_507(tmp_path, hang):
         hang.at(FilePartition, "open_replica", nodes.device_root(source) / f"sd{source}")
         replica = copies.ring.primaries(copies.partition(name))[0]
         client = NodeClient("tester", Timeouts(60, 60))
-        response = client.ask(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
+        response = client.request(replica, SPREAD, f"/{copies.partition(name)}{name}", [(TO, str(target))])
         client.close()
         hang.heal()
     assert response.status == 507

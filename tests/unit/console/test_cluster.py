@@ -45,7 +45,7 @@ def who(folder, headers):
     seen = []
 
     def app(environ, start_response):
-        seen.append(ConsoleAuthenticator(read_ini(folder / "proxy-server.conf")).who(environ))
+        seen.append(ConsoleAuthenticator(read_ini(folder / "proxy-server.conf")).authenticate(environ))
         start_response("200 OK", [])
         return []
 

@@ -23,7 +23,7 @@ class Nodes:
         self.dates = dates
         self.asked = []
 
-    def ask_all(self, nodes, method, path):
+    def request_all(self, nodes, method, path):
         self.asked = list(nodes)
         return [self._answer(node) for node in self.asked]
 

@@ -17,7 +17,7 @@ def decided(*statuses, forgiving=False, doubting=False, counting_newer=False):
     )
     for slot, status in enumerate(statuses):
         if status:
-            quorum.vote(slot, status)
+            quorum.record(slot, status)
     return quorum
 
 
@@ -121,18 +121,18 @@ def test_absence_on_a_handoff_is_no_vote_for_404(primaries, handoffs, of_a_delet
     for forgiving, answer in ((True, of_a_delete), (False, of_others)):
         quorum = decided(*primaries, *[0] * len(handoffs), forgiving=forgiving)
         for slot, status in enumerate(handoffs, len(primaries)):
-            quorum.vote(slot, status, is_primary=False)
+            quorum.record(slot, status, is_primary=False)
         assert quorum.final() == answer
 
 
 def test_what_a_primary_says_replaces_a_handoff_that_knows_nothing_and_is_not_replaced_by_one():
     quorum = decided(404, 404, 409)
-    quorum.vote(2, 404, is_primary=False)
+    quorum.record(2, 404, is_primary=False)
     assert quorum.final() == 404
     quorum = decided(404, 0, 0)
-    quorum.vote(1, 404, is_primary=False)
+    quorum.record(1, 404, is_primary=False)
     assert quorum.final() == 503
-    quorum.vote(1, 404)
+    quorum.record(1, 404)
     assert quorum.final() == 404
 
 
@@ -179,24 +179,24 @@ def test_where_reads_are_strong_a_copy_without_a_vote_counts_when_all_have_answe
         quorum = WriteQuorum(3, is_strong=True)
         said = [(slot, status, slot < len(voters)) for slot, status in enumerate((*voters, *voteless))]
         for slot, status, has_vote in said[::order]:
-            quorum.vote(slot, status, has_vote=has_vote)
+            quorum.record(slot, status, has_vote=has_vote)
         assert quorum.final() == answer
     available = WriteQuorum(3)
-    available.vote(0, 201, has_vote=False)
+    available.record(0, 201, has_vote=False)
     assert available.success_count == 1
 
 
 def test_a_delete_is_done_where_one_has_nothing_and_the_others_have_no_vote():
     quorum = WriteQuorum(3, is_strong=True, counts_404_as_deleted=True)
-    quorum.vote(0, 404)
+    quorum.record(0, 404)
     for slot in (1, 2):
-        quorum.vote(slot, 204, has_vote=False)
+        quorum.record(slot, 204, has_vote=False)
     assert quorum.final() == 204
 
 
 def test_a_success_is_never_taken_back():
     quorum = decided(201, 201, 0)
-    quorum.vote(0, 503)
+    quorum.record(0, 503)
     assert quorum.has_success
     assert quorum.final() == 201
 
@@ -204,7 +204,7 @@ def test_a_success_is_never_taken_back():
 def test_a_handoff_replaces_the_refusal_of_its_slot():
     quorum = decided(507, 201, 0)
     assert quorum.can_succeed([0])
-    quorum.vote(0, 201)
+    quorum.record(0, 201)
     assert quorum.has_success
 
 

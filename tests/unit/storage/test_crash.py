@@ -99,7 +99,7 @@ def test_a_promise_that_a_crash_cut_short_is_replaced_by_the_next(tmp_path, left
     promise(engine, OLD)
     promises(tmp_path)[0].write_bytes(left)
     promise(engine)
-    assert engine.unkept(ADDRESS) == [(ts(NEW), True)]
+    assert engine.unresolved_promises(ADDRESS) == [(ts(NEW), True)]
 
 
 @pytest.mark.parametrize("effect", ["write", "sync"])

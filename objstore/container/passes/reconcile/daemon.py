@@ -90,7 +90,7 @@ class ContainerPolicies:
         partition = ring.partition(self._secrets.digest(account, container))
         headers = [("X-Timestamp", self._clock.now().internal)]
         path = quoted(f"/{partition}/{account}/{container}")
-        replies = self._calls.ask_all(ring.primaries(partition), "HEAD", path, headers)
+        replies = self._calls.request_all(ring.primaries(partition), "HEAD", path, headers)
         return policy_of(
             claim_of(reply.status, reply.headers) if isinstance(reply, Reply) else None for reply in replies
         )

@@ -196,7 +196,11 @@ class ContainerUpdater:
         if not needs_report(info) and not job.is_again:
             self._remember(job.device, job.location, job.before, now_s)
             return {"no_changes": 1}
-        if self.is_strong and info.is_revived and not broker.database.look(_is_abandoned, job.location, now_s):
+        if (
+            self.is_strong
+            and info.is_revived
+            and not broker.database.read_in_thread(_is_abandoned, job.location, now_s)
+        ):
             return {"suppressed": 1}
         if self._suppressed_until.get(info.account, 0.0) > self.clock.monotonic():
             return {"suppressed": 1}

@@ -151,7 +151,7 @@ class BatchExpirer:
             lines = [of_policy(each.policy_index)]
             lines += [(title(name), value) for name, value in headers(each.task).items()]
             queries += [ObjectQuery(node, method, each.path, lines) for node in each.nodes]
-        responses = iter(self._client.ask(queries))
+        responses = iter(self._client.query(queries))
         return [[next(responses) for _ in each.nodes] for each in group]
 
     def _agreed_result(

@@ -80,7 +80,7 @@ def _complete_or_replay(call: S3Call, upload: MultipartUpload, requested: Sequen
 
 def _complete(call: S3Call, upload: MultipartUpload, requested: Sequence[RequestedPart], record: _Record) -> _Result:
     """Validates the parts, stores the object and the completion record, and deletes the leftovers. Raises S3Error."""
-    upload_headers = upload.begun()
+    upload_headers = upload.record_headers()
     known = {part.number: part for part in upload.current_parts()}
     parts = bounded_map(_CONCURRENCY, lambda each: _matching_part(upload, each, known.get(each.number)), requested)
     _check_sizes(call, parts)
@@ -244,7 +244,7 @@ class _Commit:
     def refusal(self) -> Response | None:
         """Returns a response that refuses the commit, or None. Implements BeforeCommit."""
         try:
-            self._upload.begun(is_newest=True)
+            self._upload.record_headers(is_newest=True)
         except S3Error as error:
             self.problem = error
             return Response(error.status)
@@ -258,7 +258,7 @@ def _store_nested_manifest(
     some = segments[first : first + PARTS_PER_MANIFEST]
     name = upload.manifest_name(first + 1)
     facts = {**upload.place(name), keys.SEGMENTS: some}
-    response = call.ask(
+    response = call.subrequest(
         "PUT", key=call.key, query=_PUT_MANIFEST, headers={KEY: quoted(call.key), _ROW_SIZE: "0"}, facts=facts
     )
     if not response.is_success:
@@ -290,7 +290,7 @@ class _Record:
 
     def read(self) -> _Result | None:
         """Returns the recorded result, or None if there is no record. Raises S3Error."""
-        response = self._call.ask("HEAD", key=self._call.key, facts=self._entries)
+        response = self._call.subrequest("HEAD", key=self._call.key, facts=self._entries)
         response.discard()
         if response.status == HTTPStatus.NOT_FOUND:
             return None
@@ -307,7 +307,7 @@ class _Record:
             headers[_VERSION] = result.version
         if result.checksum is not None:
             headers[checksums.STORED] = result.checksum.stored
-        response = self._call.ask("PUT", key=self._call.key, headers=headers, facts=self._entries)
+        response = self._call.subrequest("PUT", key=self._call.key, headers=headers, facts=self._entries)
         if not response.is_success:
             raise self._call.failure(response)
         response.discard()

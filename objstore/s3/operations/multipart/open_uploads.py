@@ -36,7 +36,7 @@ def own_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) 
     marker = upload_name(UploadState.OPEN, key_marker, upload_marker or AFTER_IDS) if key_marker else ""
     while True:
         query = f"format=json&prefix={quoted(UploadState.OPEN.prefix + prefix)}&marker={quoted(marker)}"
-        rows = rows_of(call, call.ask("GET", query=query, facts={keys.HIDDEN: HiddenTarget("")}))
+        rows = rows_of(call, call.subrequest("GET", query=query, facts={keys.HIDDEN: HiddenTarget("")}))
         for row in rows:
             parsed = parse_upload(row["name"])
             if parsed is not None:
@@ -64,7 +64,7 @@ def uploads_created_by_swift(call: S3Call, prefix: str, key_marker: str, upload_
     uploads: list[OpenUpload] = []
     while True:
         query = f"format=json&prefix={quoted(prefix)}&marker={quoted(marker)}"
-        rows = rows_of(call, call.ask("GET", bucket=container, query=query))
+        rows = rows_of(call, call.subrequest("GET", bucket=container, query=query))
         for row in rows:
             found = _SWIFTS_MARKER(row["name"])
             if found is not None and (found[1], found[2]) > after:

@@ -43,7 +43,7 @@ def put(call: S3Call) -> Response:
         return with_heartbeat(call.environ, lambda: _copy(call, upload, number))
     if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
         raise S3Error("MissingContentLength")
-    kind = kind_of(upload.begun())
+    kind = kind_of(upload.record_headers())
     if call.payload is None:
         call.payload = Payload(call.environ["wsgi.input"])
     stated = call.payload.algorithm
@@ -130,11 +130,11 @@ def _copy(call: S3Call, upload: MultipartUpload, number: int) -> Response:
     source = CopySource.of(call)
     found = source.head(call)
     span = _span(call, int(found.get("content-length", "0")))
-    kind = kind_of(upload.begun())
+    kind = kind_of(upload.record_headers())
     headers = {"x-newest": "true", "if-match": found["etag"]}
     if "HTTP_X_AMZ_COPY_SOURCE_RANGE" in call.environ:
         headers["range"] = f"bytes={span.start}-{span.stop - 1}"
-    read = call.ask(
+    read = call.subrequest(
         "GET", account=source.account, bucket=source.bucket, key=source.key, query=source.query, headers=headers
     )
     try:
@@ -176,7 +176,7 @@ def _span(call: S3Call, size: int) -> ByteSpan:
 
 def list_parts(call: S3Call) -> Response:
     upload = MultipartUpload.of(call)
-    upload_headers = upload.begun()
+    upload_headers = upload.record_headers()
     kind = kind_of(upload_headers)
     limit = limit_of(call, "max-parts", call.settings.max_parts_listing)
     marker = limit_of(call, "part-number-marker", PART_NUMBER_MAX) if call.query.get("part-number-marker") else 0

@@ -42,7 +42,7 @@ def continued_upload(call: S3Call) -> MultipartUpload:
     session = call.signed.key.session if call.signed is not None else None
     if access_of(call, call.bucket_info).policy is not None or (session is not None and session.policy is not None):
         # The client's own permission is checked by the first subrequest after this one.
-        record = MultipartUpload(call, upload.id, is_authorized=True).ask("HEAD", upload.name)
+        record = MultipartUpload(call, upload.id, is_authorized=True).subrequest("HEAD", upload.name)
         record.discard()
         if record.is_success:
             amend(call.environ, _loaded(record.headers))

@@ -102,21 +102,23 @@ class MultipartUpload:
             return {"PATH_INFO": wsgi_of(self._call.path(self._call.account, self.container, name))}
         return {keys.HIDDEN: HiddenTarget(name)}
 
-    def ask(self, method: str, name: str, *, query: str = "", headers: Mapping[str, str] | None = None) -> SubResponse:
+    def subrequest(
+        self, method: str, name: str, *, query: str = "", headers: Mapping[str, str] | None = None
+    ) -> SubResponse:
         """Sends a subrequest for an object of the upload, or for its container if the name is ""."""
         bucket, key, facts = self._call.bucket, self._call.target.key, {keys.HIDDEN: HiddenTarget(name)}
         if self._is_swifts:
             bucket, key, facts = self.container, name or None, {}
-        return self._call.ask(
+        return self._call.subrequest(
             method, bucket=bucket, key=key, query=query, headers=headers, is_authorized=self._is_authorized, facts=facts
         )
 
-    def begun(self, *, is_newest: bool = False) -> Mapping[str, str]:
+    def record_headers(self, *, is_newest: bool = False) -> Mapping[str, str]:
         """Returns the headers of the upload's record. Raises S3Error if the upload does not exist or has ended.
 
         is_newest: Use the newest state that any single replica has.
         """
-        response = self.ask("HEAD", self.name, headers={"x-newest": "true"} if is_newest else None)
+        response = self.subrequest("HEAD", self.name, headers={"x-newest": "true"} if is_newest else None)
         response.discard()
         if response.status == HTTPStatus.NOT_FOUND:
             raise self.missing()
@@ -127,12 +129,12 @@ class MultipartUpload:
     def end(self) -> None:
         """Aborts the upload and deletes its parts. Raises S3Error."""
         if self._is_swifts:
-            self.begun()
+            self.record_headers()
             names = [self.name, *(self.part_name(part.number) for part in self.parts())]
             self.delete(names)
             return
         facts = {keys.HIDDEN: HiddenTarget(self.name, takes_parts=True)}
-        response = self._call.ask("DELETE", key=self._call.key, facts=facts)
+        response = self._call.subrequest("DELETE", key=self._call.key, facts=facts)
         response.discard()
         if response.status == HTTPStatus.NOT_FOUND:
             raise self.missing()
@@ -141,7 +143,7 @@ class MultipartUpload:
 
     def delete(self, names: Sequence[str]) -> None:
         """Deletes the named objects of the upload. Raises S3Error."""
-        for response in bounded_map(_DELETE_CONCURRENCY, lambda name: self.ask("DELETE", name), names):
+        for response in bounded_map(_DELETE_CONCURRENCY, lambda name: self.subrequest("DELETE", name), names):
             response.discard()
             if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
                 raise self._call.failure(response)
@@ -207,7 +209,7 @@ class MultipartUpload:
         """Creates a replacement marker. Raises S3Error."""
         # An existing marker is kept. One without MARKS_HUNDREDS is from an earlier release and covers all parts.
         headers = {"content-type": "application/octet-stream", MARKS_HUNDREDS: "yes", "if-none-match": "*"}
-        response = self.ask("PUT", name, headers=headers)
+        response = self.subrequest("PUT", name, headers=headers)
         response.discard()
         if not response.is_success and response.status != HTTPStatus.PRECONDITION_FAILED:
             raise self._call.failure(response)
@@ -228,7 +230,7 @@ class MultipartUpload:
 
     def _read_marker(self, name: str) -> Mapping[str, str] | None:
         """Returns the headers of a marker, or None if it does not exist. Raises S3Error."""
-        response = self.ask("HEAD", name, headers={"x-newest": "true"})
+        response = self.subrequest("HEAD", name, headers={"x-newest": "true"})
         response.discard()
         if response.status == HTTPStatus.NOT_FOUND:
             return None
@@ -241,7 +243,7 @@ class MultipartUpload:
         limit = f"&limit={most}" if most <= self._call.settings.max_bucket_listing else ""
         while True:
             query = f"format=json&prefix={quoted(self._prefix)}&marker={quoted(marker)}{limit}"
-            rows = rows_of(self._call, self.ask("GET", "", query=query))
+            rows = rows_of(self._call, self.subrequest("GET", "", query=query))
             for row in rows:
                 number = row["name"][len(self._prefix) :]
                 if number.isascii() and number.isdigit():
@@ -252,7 +254,7 @@ class MultipartUpload:
 
     def part(self, number: int) -> UploadedPart | None:
         """Returns a part as the object servers have it, regardless of the listing. Raises S3Error."""
-        response = self.ask("HEAD", self.part_name(number), headers={"x-newest": "true"})
+        response = self.subrequest("HEAD", self.part_name(number), headers={"x-newest": "true"})
         response.discard()
         if response.status == HTTPStatus.NOT_FOUND:
             return None

@@ -70,7 +70,7 @@ def storage(version=__version__, endpoint="http://storage.invalid"):
 def ask(web, login=lambda _: ExistingToken("http://s/v1/A", "t0ken"), trust=None):
     console = ConsoleClient(web.address, login, trust or TlsTrust())
     try:
-        return console.ask(Fields.plain, "GET", "users")
+        return console.request(Fields.plain, "GET", "users")
     finally:
         console.close()
 
@@ -85,10 +85,10 @@ def test_a_token_that_has_ended_is_replaced_once():
     with serving({"/api/v1/storage": storage(), "/api/v1/users": (200, {}, {})}) as web:
         tokens = iter(["old", "new", "newest"])
         console = ConsoleClient(web.address, lambda _: ExistingToken("http://s/v1/A", next(tokens)), TlsTrust())
-        console.ask(Fields.plain, "GET", "users")
+        console.request(Fields.plain, "GET", "users")
         web.answers["/api/v1/users"] = 401, {}, {"error": "expected the token of a user in X-Auth-Token"}
         with pytest.raises(ConsoleError, match="expected the token"):
-            console.ask(Fields.plain, "GET", "users")
+            console.request(Fields.plain, "GET", "users")
         console.close()
         assert [token for _, token in web.asked if token] == ["old", "old", "new"]
 

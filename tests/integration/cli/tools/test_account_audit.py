@@ -87,7 +87,7 @@ def test_a_replica_whose_listing_lacks_rows(nodes, proxy):
     node = ring.primaries(partition)[2]
     later = SystemClock().now().internal
     path = f"/{partition}/AUTH_a/c%20d/one"
-    assert tool_client("test", 60).ask(node, "DELETE", path, [("X-Timestamp", later)]).is_success
+    assert tool_client("test", 60).request(node, "DELETE", path, [("X-Timestamp", later)]).is_success
     code, found = audit(nodes, "AUTH_a/c%20d")
     (problem,) = found["problems"]
     assert (code, problem["path"], problem["text"]) == (

@@ -110,7 +110,7 @@ def test_the_first_node_may_have_an_address_of_ipv6_and_others_one_of_ipv4(agent
     assert {server.address[0] for server in servers} == {"::1"}
     assert rsyncd.listening(servers, is_of_several=True).ip == "::1"
     assert "::1" in rsync_allowlist(second.etc, servers).addresses()
-    assert str(second.client().holder) == f"[::1]:{agents.port}"
+    assert str(second.client().coordinator) == f"[::1]:{agents.port}"
 
 
 # Weights

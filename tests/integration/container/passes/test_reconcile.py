@@ -90,7 +90,7 @@ class Misplacement:
         def lacks_it(reply):
             return not isinstance(reply, Reply) or reply.body in (b"", b"[]")
 
-        while any(map(lacks_it, direct_client().ask_all(ring.primaries(partition), "GET", path))):
+        while any(map(lacks_it, direct_client().request_all(ring.primaries(partition), "GET", path))):
             assert time.monotonic() < deadline, "not in time"
             green.sleep(0.01)
 

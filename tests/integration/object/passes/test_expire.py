@@ -73,7 +73,7 @@ class Expiry:
         path = f"/{partition}/.expiring_objects?format=json"
 
         def is_listed():
-            replies = direct_client().ask_all(ring.primaries(partition), "GET", path)
+            replies = direct_client().request_all(ring.primaries(partition), "GET", path)
             return all(_entry_count(reply) >= count for reply in replies)
 
         self.until(is_listed)

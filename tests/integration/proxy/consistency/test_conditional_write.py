@@ -168,7 +168,7 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
     monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.5)
     with monkeypatch.context() as patch:
         patch.setattr(
-            conditional_write.ConditionalWrite, "carry_out", lambda self, fixed, write: self.admit(fixed) and page(503)
+            conditional_write.ConditionalWrite, "execute", lambda self, fixed, write: self.admit(fixed) and page(503)
         )
         assert write(proxy, f"{container}/o", "small", if_none_match="*") == 503
     assert write(proxy, f"{container}/o", "small", if_none_match="*") == 201

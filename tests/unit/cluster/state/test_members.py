@@ -63,7 +63,7 @@ def test_a_wrong_value_is_never_quoted():
 
 def test_a_node_that_joins_counts_the_version_up_and_again_replaces_itself():
     members = make_members(2).with_node(make_member(3))
-    assert (members.stamp, [each.name for each in members.nodes]) == ((1, 2), ["n1", "n2", "n3"])
+    assert (members.term_and_version, [each.name for each in members.nodes]) == ((1, 2), ["n1", "n2", "n3"])
     moved = members.with_node(make_member(2, ip="10.0.0.9"))
     assert [each.ip for each in moved.nodes] == ["10.0.0.1", "10.0.0.9", "10.0.0.3"]
 
@@ -92,7 +92,7 @@ def test_the_holder_cannot_leave_before_another_holds():
 
 
 def test_another_holder_is_another_term():
-    assert make_members(2).with_coordinator(make_member(2).id).stamp == (2, 2)
+    assert make_members(2).with_coordinator(make_member(2).id).term_and_version == (2, 2)
 
 
 def test_names_are_never_given_twice_while_later_ones_exist():

@@ -37,13 +37,13 @@ def ring(etc, key=FIRST, fs=None):
 @pytest.mark.parametrize("key", ALL, ids=lambda key: key.phase.name)
 def test_the_file_says_what_it_is_and_a_first_key_stands_alone(key):
     assert parse(key.text() + "\n", "x") == key
-    assert FIRST.text() == OLD.hex() and FIRST.stamp == OLDEST
+    assert FIRST.text() == OLD.hex() and FIRST.version == OLDEST
 
 
 @pytest.mark.parametrize("pair", list(pairwise(ALL)), ids=lambda pair: f"{pair[0].phase.name}-{pair[1].phase.name}")
 def test_states_that_nodes_may_be_in_together_accept_each_other(pair):
     earlier, later = pair
-    assert earlier.stamp < later.stamp
+    assert earlier.version < later.version
     assert earlier.signing in later.accepted
     # SETTLED follows when all have REPLACED, of which none signs with what it forgets; FIRST is before any other.
     assert later.signing in earlier.accepted
@@ -144,21 +144,26 @@ def test_each_state_waits_for_every_node(tmp_path):
     rotation_.begin(heard(OLDEST, 2, 3))
     announced = keys.current
     assert (announced.phase, announced.signing) == (RotationPhase.ANNOUNCED, OLD)
-    for lacking in ({}, heard(OLDEST, 2, 3), heard(announced.stamp, 2), heard(announced.stamp, 2) | heard(OLDEST, 3)):
+    for lacking in (
+        {},
+        heard(OLDEST, 2, 3),
+        heard(announced.version, 2),
+        heard(announced.version, 2) | heard(OLDEST, 3),
+    ):
         assert not rotation_.go_on(members, lacking)
         assert rotation_.lagging(members, lacking)
-    assert rotation_.go_on(members, heard(announced.stamp, 2, 3))
-    assert not rotation_.go_on(members, heard(announced.stamp, 2, 3))
+    assert rotation_.go_on(members, heard(announced.version, 2, 3))
+    assert not rotation_.go_on(members, heard(announced.version, 2, 3))
     assert keys.current.phase is RotationPhase.REPLACED and not done
-    assert rotation_.go_on(members, heard(keys.current.stamp, 2, 3))
+    assert rotation_.go_on(members, heard(keys.current.version, 2, 3))
     assert keys.current.accepted == (announced.other,) and done[0].phase is RotationPhase.REPLACED
-    assert not rotation_.is_under_way and not rotation_.go_on(members, heard(keys.current.stamp, 2, 3))
+    assert not rotation_.is_under_way and not rotation_.go_on(members, heard(keys.current.version, 2, 3))
 
 
 def test_a_node_that_left_the_members_is_not_waited_for(tmp_path):
     keys, rotation_, _ = rotation(tmp_path, ANNOUNCED)
-    assert not rotation_.go_on(make_members(3), heard(ANNOUNCED.stamp, 2))
-    assert rotation_.go_on(make_members(2), heard(ANNOUNCED.stamp, 2))
+    assert not rotation_.go_on(make_members(3), heard(ANNOUNCED.version, 2))
+    assert rotation_.go_on(make_members(2), heard(ANNOUNCED.version, 2))
 
 
 def test_one_rotation_at_a_time(tmp_path):
@@ -169,8 +174,8 @@ def test_one_rotation_at_a_time(tmp_path):
 
 def test_a_new_holder_that_had_not_heard_of_a_rotation_begins_a_later_one(tmp_path):
     keys, rotation_, _ = rotation(tmp_path)
-    rotation_.begin(heard(ANNOUNCED.stamp, 2))
-    assert keys.current.stamp > ANNOUNCED.stamp
+    rotation_.begin(heard(ANNOUNCED.version, 2))
+    assert keys.current.version > ANNOUNCED.version
     other = tmp_path / "other"
     other.mkdir()
     node = ring(other, ANNOUNCED)
@@ -180,7 +185,7 @@ def test_a_new_holder_that_had_not_heard_of_a_rotation_begins_a_later_one(tmp_pa
 
 def test_a_new_holder_goes_on_with_one_that_others_are_further_with(tmp_path):
     keys, rotation_, _ = rotation(tmp_path, ANNOUNCED)
-    assert rotation_.go_on(make_members(2), heard(REPLACED.stamp, 2))
+    assert rotation_.go_on(make_members(2), heard(REPLACED.version, 2))
     assert keys.current == REPLACED
 
 

@@ -63,7 +63,7 @@ def local(server):
 @pytest.mark.parametrize("path, body", STORED.values(), ids=STORED)
 @pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES"])
 def test_what_is_in_memory_is_answered_as_its_server_does(server, local, method, path, body):
-    found = local.answer(NODE, BackendRequest(method, path, [(POLICY, "0")]))
+    found = local.respond(NODE, BackendRequest(method, path, [(POLICY, "0")]))
     asked = server.call(method, f"/sdb1{path}", {POLICY: "0"})
     if method == "TIMES":
         del asked.headers["content-length"]  # Answers by lines have none.
@@ -74,13 +74,13 @@ def test_what_is_in_memory_is_answered_as_its_server_does(server, local, method,
 
 @pytest.mark.parametrize("method, path, headers", OTHERWISE.values(), ids=OTHERWISE)
 def test_whatever_is_less_plain_is_left_to_the_server(local, method, path, headers):
-    assert local.answer(NODE, BackendRequest(method, path, list(headers.items()))) is None
+    assert local.respond(NODE, BackendRequest(method, path, list(headers.items()))) is None
 
 
 def test_other_nodes_are_asked(local):
     other = ReplicaLocation(make_device(2, device="sdb1", ip="10.0.0.2", port=6200), index=1)
     assert local.has(NODE) and not local.has(other)
-    assert local.answer(other, BackendRequest("GET", "/5/a/c/small", [])) is None
+    assert local.respond(other, BackendRequest("GET", "/5/a/c/small", [])) is None
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES"])
@@ -88,9 +88,9 @@ def test_a_copy_without_a_vote_is_left_to_the_server(tmp_path, local, method):
     server = ObjectNode(tmp_path)
     assert server.put("/sdb1/5/a/c/o", b"old").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
-    assert local.answer(NODE, BackendRequest(method, "/5/a/c/o", [])) is not None
+    assert local.respond(NODE, BackendRequest(method, "/5/a/c/o", [])) is not None
     mark_stale(Fs(), tmp_path / "sdb1")
-    assert local.answer(NODE, BackendRequest(method, "/5/a/c/o", [])) is None
+    assert local.respond(NODE, BackendRequest(method, "/5/a/c/o", [])) is None
 
 
 def test_damage_is_left_to_the_server(tmp_path, local):
@@ -100,8 +100,8 @@ def test_damage_is_left_to_the_server(tmp_path, local):
     with open(data, "r+b") as file:
         file.write(b"X")
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
-    assert local.answer(NODE, BackendRequest("HEAD", "/5/a/c/o", [])) is not None
-    assert local.answer(NODE, BackendRequest("GET", "/5/a/c/o", [])) is None
+    assert local.respond(NODE, BackendRequest("HEAD", "/5/a/c/o", [])) is not None
+    assert local.respond(NODE, BackendRequest("GET", "/5/a/c/o", [])) is None
     assert data.exists()
 
 
@@ -111,7 +111,7 @@ def not_in_memory(*_):
 
 def test_what_a_disk_would_have_to_be_waited_for_is_left_to_the_server(local, monkeypatch):
     monkeypatch.setattr(CachedFs, "open_read", not_in_memory)
-    assert local.answer(NODE, BackendRequest("GET", "/5/a/c/small", [])) is None
+    assert local.respond(NODE, BackendRequest("GET", "/5/a/c/small", [])) is None
 
 
 def test_the_servers_here_are_those_whose_files_lie_beside_swift_conf(tmp_path, local):

@@ -46,8 +46,8 @@ def test_not_of_a_directory_that_has_changed(recent, changed):
 @pytest.mark.parametrize("ago_ns", [0, 10_000_000, -SECOND_NS], ids=["now", "a tick ago", "by a clock that was wrong"])
 def test_what_has_just_changed_is_not_kept(recent, ago_ns):
     """Its next change might leave the same time."""
-    assert not recent.is_settled((7, STAMP[1], 6 * SECOND_NS - ago_ns))
-    assert recent.is_settled(STAMP)
+    assert not recent.is_stable((7, STAMP[1], 6 * SECOND_NS - ago_ns))
+    assert recent.is_stable(STAMP)
 
 
 def test_the_oldest_go_when_there_are_too_many(recent):
@@ -108,9 +108,9 @@ def test_a_change_while_a_slow_reader_reads_is_not_missed(tmp_path, monkeypatch)
 
     monkeypatch.setattr(local, "_read", slowly)
     request = BackendRequest("GET", "/5/a/c/o", [])
-    assert local.answer(NODE, request).body == b"before"
+    assert local.respond(NODE, request).body == b"before"
     assert server.put("/sdb1/5/a/c/o", b"after", X_Timestamp="1895238401.00000").status == 201
-    assert local.answer(NODE, request).body == b"after"
+    assert local.respond(NODE, request).body == b"after"
 
 
 @needs_cached_fs
@@ -123,15 +123,15 @@ def test_whatever_happens_to_an_object_is_seen_at_once(tmp_path, monkeypatch, ch
     request = BackendRequest(method, "/5/a/c/o", [])
 
     def is_kept():
-        assert local.answer(NODE, request) is not None
+        assert local.respond(NODE, request) is not None
         with monkeypatch.context() as patch:
             patch.setattr(CachedFs, "names", not_in_memory)
-            return local.answer(NODE, request) is not None
+            return local.respond(NODE, request) is not None
 
     until(is_kept, "it is some time since the directory has changed")
-    before = local.answer(NODE, request)
+    before = local.respond(NODE, request)
     change(server, server.directory("/sdb1/5/a/c/o"))
-    after = local.answer(NODE, request)
+    after = local.respond(NODE, request)
     if change in (_put, _post):
         asked = server.call(method, "/sdb1/5/a/c/o", {})
         assert (after.head.headers["x-backend-timestamp"], after.body) == (

@@ -57,8 +57,8 @@ def ask(query="access-of=&user=white:ann", *, who=OWNER, account=None, objects=(
     )
     environ |= {REMOTE_USER: who} | dict(more)
     request = Request(environ)
-    assert reports.is_asked(request)
-    return reports.answer(request, client_path("/v1/AUTH_test/c"))
+    assert reports.is_requested(request)
+    return reports.respond(request, client_path("/v1/AUTH_test/c"))
 
 
 def rights(*arguments, **options):

@@ -79,7 +79,7 @@ def test_nobody_takes_the_place_of_a_node_once_the_body_has_begun(before, more):
 def test_how_a_write_stands(statuses, awaited, found):
     quorum = WriteQuorum(3)
     for slot, status in enumerate(statuses):
-        quorum.vote(slot, status)
+        quorum.record(slot, status)
     assert progress_of(quorum, awaited) is found
 
 
@@ -88,7 +88,7 @@ def test_those_who_answer_later_do_not_change_what_is_decided(statuses, is_stron
     quorum = WriteQuorum(len(statuses), is_strong=is_strong, counts_404_as_deleted=counts_404_as_deleted)
     found = WriteProgress.OPEN
     for slot, status in enumerate(statuses):
-        quorum.vote(slot, status)
+        quorum.record(slot, status)
         before, found = found, progress_of(quorum, range(slot + 1, len(statuses)))
         # A DELETE that most know nothing of is done when one replica had the object.
         assert before in (found, WriteProgress.OPEN) or (counts_404_as_deleted and before is WriteProgress.REFUSED)

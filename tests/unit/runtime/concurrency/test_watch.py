@@ -444,9 +444,9 @@ def test_a_peer_that_closes_ends_the_wait_for_any(three):
 
 def test_a_signal_wakes_who_waits_for_it_and_the_next_who_would():
     signal = ManualWatch()
-    green.call_after(0.01, signal.tell)
+    green.call_after(0.01, signal.notify)
     assert wait_any_readable([signal], later())
-    signal.tell()
+    signal.notify()
     assert wait_any_readable([signal], later())
 
 
@@ -459,7 +459,7 @@ def test_nobody_tells(pair):
 def test_a_signal_among_sockets(pair):
     _, right, watch = pair
     signal = ManualWatch()
-    green.call_after(0.01, signal.tell)
+    green.call_after(0.01, signal.notify)
     assert wait_any_readable([watch, signal], later())
     assert (watch.is_readable, signal.is_readable) == (False, True)
     green.spawn(right.send, b"a")
