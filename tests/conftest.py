@@ -8,15 +8,17 @@ from hypothesis import settings
 
 from objstore.http.client.pool import ConnectionPool
 from objstore.runtime import green
+from tests.support import tiers
 from tests.support.packages import programs
 
 # On a busy machine any example can be slow once, which Hypothesis would report as a failure.
 settings.register_profile("objstore", deadline=None)
 settings.load_profile("objstore")
 
-_OPEN_FILES_BEFORE_COLLECTING = 600
+_NEW_FILES_BEFORE_COLLECTING = 300
 _IDLE_CONNECTIONS_MAX = 200
 _HERE = os.getpid()
+_files_after_collecting = 0
 _patch_sockets = green.patch_sockets
 
 
@@ -32,16 +34,9 @@ green.patch_sockets = _patch_sockets_of_other_processes
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Applies the long_except marker, before -m selects tests."""
-    is_whole = not any("[" in argument for argument in config.args)
-    missing = {}
-    for item in items:
-        if marker := item.get_closest_marker("long_except"):
-            missing.setdefault(item.nodeid.partition("[")[0], set(marker.args)).discard(item.callspec.id)
-            if item.callspec.id not in marker.args:
-                item.add_marker(pytest.mark.long)
-    if is_whole and (unknown := {test: ids for test, ids in missing.items() if ids}):
-        raise pytest.UsageError(f"long_except names cases that do not exist: {unknown}")
+    """Runs before -m selects tests. A single case that is named on the command line keeps its own markers."""
+    if not any("[" in argument for argument in config.args):
+        tiers.mark_long_cases(items)
 
 
 def pytest_collection_finish():
@@ -54,8 +49,10 @@ def pytest_collection_finish():
 def _close_files_of_stopped_servers():
     """Servers that ran in this process keep their databases open until they are collected, and a process of this size
     rarely runs a full collection by itself."""
-    if len(os.listdir("/proc/self/fd")) > _OPEN_FILES_BEFORE_COLLECTING:
+    global _files_after_collecting
+    if len(os.listdir("/proc/self/fd")) > _files_after_collecting + _NEW_FILES_BEFORE_COLLECTING:
         gc.collect()
+        _files_after_collecting = len(os.listdir("/proc/self/fd"))
 
 
 @pytest.fixture(autouse=True)

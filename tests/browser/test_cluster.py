@@ -22,6 +22,7 @@ def test_an_administrator_sees_a_node_go_and_what_helps(operator, cluster):
     assert operator.complaints() == []
 
 
+@pytest.mark.long
 def test_others_do_not_see_that_there_is_such_a_page(owner):
     owner.goes_to("#/cluster")
     owner.sees("only a cluster administrator (reseller admin) may access the cluster")
@@ -31,6 +32,7 @@ def test_others_do_not_see_that_there_is_such_a_page(owner):
     ]
 
 
+@pytest.mark.long
 def test_rings_are_drawn_and_told(operator):
     operator.follows("Rings")
     operator.sees("all replicas in separate failure domains")
@@ -42,6 +44,7 @@ def test_rings_are_drawn_and_told(operator):
     assert operator.complaints() == []
 
 
+@pytest.mark.long
 def test_requests_of_the_day_are_drawn_and_told_by_the_hour(operator, cluster):
     counts = RequestCounts("proxy")
     for _ in range(1234):

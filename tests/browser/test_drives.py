@@ -47,6 +47,7 @@ def test_a_drive_is_added_and_another_drained_until_it_is_empty(operator, cluste
     assert operator.complaints() == []
 
 
+@pytest.mark.long
 def test_what_cannot_be_done_is_said_before_anything_is(operator):
     operator.presses("Drive n1/d2")
     operator.presses("Drain")

@@ -40,6 +40,7 @@ def test_a_picture_is_shown(owner, opens):
     assert owner.complaints() == []
 
 
+@pytest.mark.long
 def test_of_a_text_the_beginning_is_shown_as_text(owner, opens):
     opens("page.html", "<h1>größe</h1>\n".encode() + b"x" * 70_000 + b"the end", Content_Type="text/html")
     owner.sees("<h1>größe</h1>")
@@ -47,6 +48,7 @@ def test_of_a_text_the_beginning_is_shown_as_text(owner, opens):
     assert "the end" not in owner.page()
 
 
+@pytest.mark.long
 def test_metadata_of_the_owner_is_shown(owner, opens):
     opens("o", b"x", X_Object_Meta_Colour="<i>blau</i> für alle")
     owner.sees("colour")
@@ -122,6 +124,7 @@ def test_a_shared_link_is_good_in_the_browser_of_somebody_else(owner, opens, clu
     until(lambda: file.exists() and file.read_bytes() == b"shared", "it is downloaded")
 
 
+@pytest.mark.long
 def test_tags_are_added_changed_and_removed_and_the_command_is_shown(owner, opens, ask):
     opens("o", b"x")
     ask("POST", "/c", b'{"a": "1", "b": "2"}', query="?tags-of=o")

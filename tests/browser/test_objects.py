@@ -38,6 +38,7 @@ def test_a_wrong_key_is_said_and_the_right_one_works(person, cluster):
     assert person.runs("return sessionStorage.length") == 0
 
 
+@pytest.mark.long
 def test_a_token_that_ends_leads_back_to_the_login(owner, user, cluster):
     cluster.objstore("user", "remove", cluster.directory.root, user)
 
@@ -230,6 +231,7 @@ def test_search_shows_what_begins_so_and_a_folder_is_deleted_with_all_that_is_in
     assert [ask("HEAD", f"/c/{name}")[0] for name in ("docs/1", "docs/sub/2", "banana")] == [404, 404, 200]
 
 
+@pytest.mark.long
 def test_a_container_is_shared_limited_and_told_to_keep_versions(owner, user, ask, cluster):
     ask("PUT", "/c")
     ask("PUT", "/c/o", b"x" * 100)

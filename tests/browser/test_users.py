@@ -71,6 +71,7 @@ def test_rights_are_taken_away_and_the_group_for_lists_stays(operator, cluster):
     assert f"{name}  friends\n" in output
 
 
+@pytest.mark.long
 def test_an_access_key_is_made_and_revoked(operator, cluster, shown):
     name = f"a-{operator.number}:eve"
     cluster.add_user(name, "k", ".admin")

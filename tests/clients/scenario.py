@@ -33,7 +33,7 @@ class Amount:
 
 
 FULL = Amount(files=3000, large_mib=1024)
-SMALL = Amount(files=40, large_mib=32, kills=False)
+SMALL = Amount(files=300, large_mib=32, kills=False)
 
 
 def run(tools: Tools, folder: Path, amount: Amount, say: Callable[[str], None]) -> None:

@@ -7,6 +7,7 @@ from tests.clients.scenario import FULL, SMALL, run
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.long
 def test_swift_and_rclone_keep_every_byte_and_every_name(tools, tmp_path):
     run(tools, tmp_path, SMALL, print)
 

@@ -101,6 +101,7 @@ def test_no_alert_in_a_healthy_cluster(promtool, tmp_path, minutes):
     fires(promtool, tmp_path, HEALTHY, minutes, ())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("alert", ALERTS)
 def test_an_alert_fires_for_its_fault_alone(promtool, tmp_path, alert):
     metric, labels, values, minutes = FAULTS[alert]

@@ -94,6 +94,7 @@ def test_aws_uploads_parts_on_connections_that_have_carried_empty_files(cluster,
     assert cluster.request("HEAD", "/after-empty/large")[1]["content-length"] == str(9 * MIB)
 
 
+@pytest.mark.long
 def test_aws_gets_temporary_keys(cluster, tmp_path):
     aws = s3.Aws(cluster, tmp_path)
     assert json.loads(aws.command.output(["sts", "get-caller-identity"]))["Account"] == "admin"
@@ -118,6 +119,7 @@ def test_boto3_and_its_transfer_manager(cluster, tmp_path):
     Command(python_with("s3"), s3.environ(cluster)).output([f"{HERE}/with_boto3.py", cluster.endpoint, str(tmp_path)])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("sdk", ["minio", "pyarrow"])
 def test_other_sdks(cluster, tmp_path, sdk):
     arguments = ["{}:{}".format(*cluster.address), ADMIN, cluster.key(ADMIN), str(tmp_path)]

@@ -289,6 +289,7 @@ def test_a_container_made_through_one_worker_is_seen_by_all(four_workers):
     assert statuses(site, "PUT", "/made/o", b"x") == {404}
 
 
+@pytest.mark.long
 def test_a_read_acl_revoked_through_one_worker_binds_all(four_workers):
     site = four_workers
     site.must((201, 202), "PUT", "/public", X_Container_Read=".r:*")
@@ -301,6 +302,7 @@ def test_a_read_acl_revoked_through_one_worker_binds_all(four_workers):
         assert statuses(site, "GET", "/public/o", token="") == {200}
 
 
+@pytest.mark.long
 def test_account_metadata_set_through_one_worker_binds_all(four_workers):
     site = four_workers
     answer = site.cluster.ask("GET", "/auth/v1.0", {"X-Auth-User": OTHER[0], "X-Auth-Key": OTHER[1]})

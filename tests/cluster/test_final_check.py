@@ -93,6 +93,7 @@ def with_a_row_that_waits(scene):
     waiting.touch()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("harm", "kinds"),
     [

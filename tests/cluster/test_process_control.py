@@ -54,6 +54,7 @@ def reload(pid):
     return done.returncode, done.stdout, done.stderr
 
 
+@pytest.mark.long
 def test_servers_start_serve_reload_and_stop(machine, cluster):
     for kind in ("account", "container"):
         (machine.swift_dir / f"{kind}-server.conf").unlink()

@@ -39,6 +39,7 @@ def fill(scene, container, count=6, body=b"before"):
         scene.ledger.put(container, f"o{number}", body * (number + 1))
 
 
+@pytest.mark.long
 def test_a_node_is_away_through_every_kind_of_change(scene, cluster):
     ledger = scene.ledger
     fill(scene, "changes")

@@ -125,6 +125,7 @@ def test_a_wrong_file_at_a_reload_changes_nothing(cluster, unit):
     assert "token_life = 'forever': expected a whole number, 60 or more" in unit.log.read_text()
 
 
+@pytest.mark.long_except("object")
 @pytest.mark.parametrize("kind", ["account", "container", "object"])
 def test_a_storage_server_runs_alone(cluster, tmp_path, kind):
     unit = Unit(kind, cluster.directory.server_conf("n1", kind), tmp_path)

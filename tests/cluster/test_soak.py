@@ -14,10 +14,11 @@ from tests.support.namespaces import why_not
 
 pytestmark = pytest.mark.cluster
 
-SECONDS, SECONDS_LONG = 8, 180
+SECONDS, SECONDS_LONG = 30, 180
 SECONDS_OF_READS = 120
 
 
+@pytest.mark.long
 def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path):
     outcome = soak_on_loopback(tmp_path, SECONDS, random.randrange(1 << 32))
     assert outcome.problems == [], outcome.report

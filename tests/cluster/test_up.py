@@ -83,6 +83,7 @@ def test_up_again_resumes_the_same_data_and_keys(cluster):
     assert (status, body) == (200, b"meow")
 
 
+@pytest.mark.long
 def test_a_moved_directory_still_starts(cluster, tmp_path):
     cluster.start()
     assert cluster.request("PUT", "/photos")[0] == 201
@@ -267,6 +268,7 @@ def test_a_terminal_gets_the_key_and_lines_that_work(cluster):
         os.close(master)
 
 
+@pytest.mark.long
 def test_the_printed_lines_work_from_a_pipe_too(cluster):
     cluster.start()
     (words,) = re.findall(r"^  objstore (ls --cluster .*)$", cluster.output(), re.M)
@@ -295,6 +297,7 @@ def test_a_held_node_comes_back_with_its_data(cluster):
     assert len(cluster.pids("n1")) == 4
 
 
+@pytest.mark.long
 def test_a_reload_takes_a_new_setting_over(cluster):
     cluster.start()
     cluster.configure("filter:healthcheck", "disable_path", cluster.directory.root / "closed")

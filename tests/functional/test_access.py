@@ -6,6 +6,7 @@ pytestmark = pytest.mark.cluster
 LISTS = ["", "{stranger}", ".r:*", ".r:*,.rlistings", "{member}"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("read", LISTS)
 @pytest.mark.parametrize("write", ["", "{stranger}"])
 def test_what_is_told_is_what_happens(swift, owner, read, write):

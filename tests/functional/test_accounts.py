@@ -129,6 +129,7 @@ REQUESTS = {
 READS = ("list", "head", "read")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("what", REQUESTS)
 @pytest.mark.parametrize("role", ["read-only", "read-write", "admin"])
 def test_what_a_role_in_an_account_may(swift, owner, shelf, admitted, role, what):

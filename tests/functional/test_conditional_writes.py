@@ -74,6 +74,7 @@ ANYTHING = {**KINDS, "link": link, "nothing": lambda owner, container: None}
 CONDITIONS = {"any": {"If-Match": "*"}, "none": {"If-None-Match": "*"}, "another": {"If-Match": "0" * 32}}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("store", ANYTHING.values(), ids=ANYTHING)
 def test_who_may_not_write_learns_nothing_by_them(owner, swift, container, store):
     store(owner, container)

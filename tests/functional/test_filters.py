@@ -178,6 +178,7 @@ def test_names_that_are_checked(owner, container, name, status):
     assert owner.get(container, name).status == (200 if status == 201 else 404)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "POST", "DELETE"])
 @pytest.mark.parametrize("what", ["o", "new", ""])
 def test_what_is_frozen_is_read_and_not_written(owner, frozen, method, what):

@@ -9,6 +9,7 @@ from tests.functional.api import etag_of, md5
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "header",
     [

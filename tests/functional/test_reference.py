@@ -61,6 +61,7 @@ def closure(used, pieces):
 SOURCES = sources()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("what", "word", "tests"), ENTRIES, ids=[entry[0] for entry in ENTRIES])
 def test_what_the_reference_names_is_asserted(what, word, tests):
     for test in [tests] if isinstance(tests, str) else tests:

@@ -14,6 +14,7 @@ def target(request, tmp_path_factory):
         yield target
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.area}-{case.id}")
 def test_recorded_case(case, target):
     play(case, target)

@@ -28,6 +28,7 @@ def endpoint(tmp_path_factory):
         yield Endpoint(*cluster.address)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "case",
     [

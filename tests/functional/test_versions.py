@@ -66,6 +66,7 @@ def test_suspended_writes_are_null_and_lose_no_version(owner, kept):
     assert bodies == [b"four", b"three", b"one"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("id_", ["junk", "-1", "nan", "1e400", "%D9%A1", "1.2.3", "%00", "12345678901234567890123"])
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "DELETE"])
 def test_an_id_that_is_none_is_refused_and_changes_nothing(owner, method, id_):
@@ -138,6 +139,7 @@ def test_the_hidden_container_is_hidden(owner, kept):
     assert all("\0" not in row["name"] for row in owner.listing(""))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("query", "names"),
     [

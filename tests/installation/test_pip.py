@@ -28,7 +28,8 @@ def cloned(source):
     return f"git+file://{source}"
 
 
-@pytest.mark.parametrize("way", [archived, pytest.param(cloned, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("way", [archived, cloned])
 def test_an_installed_package_starts_a_cluster_from_any_directory(way, tmp_path):
     environment, elsewhere, data = tmp_path / "environment", tmp_path / "elsewhere", tmp_path / "data"
     elsewhere.mkdir()

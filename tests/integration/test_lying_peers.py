@@ -143,6 +143,7 @@ QUESTIONS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("lie", WIRE)
 @pytest.mark.parametrize("question", QUESTIONS)
 def test_what_is_no_answer_is_taken_for_none(peers, question, lie):

@@ -137,6 +137,7 @@ GRANTED = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", ["header", "document"])
 @pytest.mark.parametrize("permission", GRANTED)
 def test_one_permission_on_a_bucket(main, alt, alt_id, made, permission, form):

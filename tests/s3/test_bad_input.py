@@ -59,6 +59,7 @@ def sent(client, method, target, body):
     return client.ask(method, target, body, {"content-md5": b64encode(hashlib.md5(body).digest()).decode()})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("document", DOCUMENTS.values(), ids=DOCUMENTS)
 @minio_differs(
     "InternalError",
@@ -95,6 +96,7 @@ def test_a_document_that_is_too_large(main, known, taker):
     assert main.get(known).body == b"known"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("unit", ["<a/>", "<a>", "<a b='c'/>", "&lt;"])
 def test_a_document_of_many_pieces(main, known, taker, unit):
     """It may be refused or understood, and the server goes on."""

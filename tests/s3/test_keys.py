@@ -77,6 +77,7 @@ KEYS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", KEYS.values(), ids=KEYS)
 @minio_differs(
     r"400 == 200|\[\] == ",

@@ -57,6 +57,7 @@ def ways():
         yield pytest.param(prefix, delimiter, most, id=f"{prefix!r} {delimiter!r} {most}")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("prefix", "delimiter", "most"), list(ways()))
 def test_version_2_page_by_page(main, filled, keys, prefix, delimiter, most):
     asked = {"list_type": 2, "prefix": prefix, "delimiter": delimiter, "max_keys": most, "encoding_type": "url"}
@@ -74,6 +75,7 @@ def test_version_2_page_by_page(main, filled, keys, prefix, delimiter, most):
     assert found == rows(keys, prefix, delimiter)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("prefix", "delimiter", "most"), list(ways()))
 def test_version_1_page_by_page(main, filled, keys, prefix, delimiter, most):
     asked = {"prefix": prefix, "delimiter": delimiter, "max_keys": most, "encoding_type": "url"}

@@ -49,6 +49,7 @@ REQUESTS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("action", REQUESTS)
 def test_an_action_that_is_allowed(main, alt, path, action):
     method, rest, expected = REQUESTS[action]

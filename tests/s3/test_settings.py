@@ -41,6 +41,7 @@ def test_a_new_bucket_has_none(main, bucket, name, code):
     assert answer.xml.tag not in ("ListBucketResult", "ListVersionsResult")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [name for name in NEW if name != "location"])
 @pytest.mark.parametrize("who", ["alt", "nobody"])
 @minio_differs(

@@ -62,6 +62,7 @@ def shown(main, bucket):
     ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("history", HISTORIES)
 @minio_differs(r"\[\] == ", NO_FIRST_MARKER, cases="marker-of-nothing")
 @minio_differs(
@@ -168,6 +169,7 @@ def test_each_object_of_a_list_has_its_outcome(main, empty_bucket, objects, dele
     assert answer.texts("Error/Code") == errors
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("objects", "headers", "code"),
     [

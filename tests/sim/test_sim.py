@@ -141,6 +141,7 @@ def test_a_seed_is_the_same_run_again_whatever_ran_before_it(mix):
     assert "seed 7" in first and first.splitlines()[1:3] == second.splitlines()[:2]
 
 
+@pytest.mark.long
 def test_a_seed_asks_the_same_with_other_faults():
     runs = [
         simulate("--mix", "reads", "--seed", "3", "--trace", "--faults", faults).stdout for faults in ("none", "killed")
@@ -149,6 +150,7 @@ def test_a_seed_asks_the_same_with_other_faults():
     assert asked[0] == asked[1] != []
 
 
+@pytest.mark.long_except("killed,clocks", "in-turns")
 @pytest.mark.parametrize("faults", READS)
 def test_no_read_misses_an_acknowledged_write_in_one_run(faults):
     told = passes("--mix", "reads", "--seeds", "1..1", "--faults", faults)

@@ -95,6 +95,7 @@ def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, m
     until(second._converged, "there is evidence again")
 
 
+@pytest.mark.long
 def test_steps_are_paused_and_resumed_from_any_node(nodes):
     code, output = nodes.run(3, "ring", "pause")
     assert (code, "resume them with: objstore ring resume" in output) == (0, True)

@@ -74,6 +74,7 @@ def test_with_a_node_away_no_rotation_begins(agents):
     assert [key_of(node) for node in agents.nodes] == before
 
 
+@pytest.mark.long
 def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_back(agents):
     first, second, third = agents.nodes
     old = key_of(first).signing
@@ -92,6 +93,7 @@ def test_a_node_that_goes_away_in_the_middle_holds_it_up_and_it_ends_when_it_is_
     assert not is_heard_with(agents, old, second)
 
 
+@pytest.mark.long
 def test_agents_that_start_again_in_the_middle_go_on(agents):
     first = agents.nodes[0]
     first.agent._rotation.begin(first.agent._distribution.key_versions())
@@ -104,6 +106,7 @@ def test_agents_that_start_again_in_the_middle_go_on(agents):
     assert phases(agents) == [RotationPhase.SETTLED] * 3
 
 
+@pytest.mark.long
 def test_a_holder_that_took_over_in_the_middle_ends_it(agents):
     first, second, third = agents.nodes
     first.agent._rotation.begin(first.agent._distribution.key_versions())
@@ -118,6 +121,7 @@ def test_a_holder_that_took_over_in_the_middle_ends_it(agents):
     assert len({key_of(node).signing for node in agents.nodes}) == 1
 
 
+@pytest.mark.long
 def test_a_node_that_joins_in_the_middle_has_both_keys(agents):
     first = agents.nodes[0]
     first.agent._rotation.begin(first.agent._distribution.key_versions())
@@ -172,6 +176,7 @@ class Joining:
         return self.agents._node(self.directory, self.plan.ip)
 
 
+@pytest.mark.long
 def test_the_old_key_stays_good_for_a_machine_that_is_about_to_join(agents):
     fourth = Joining(agents)
     expected = agents.nodes[0].agent._admission._expected
@@ -199,6 +204,7 @@ def test_a_machine_is_expected_for_a_minute_and_no_longer():
     assert not admission.is_expecting
 
 
+@pytest.mark.long
 def test_a_machine_that_comes_too_late_is_told_to_get_another_token_and_goes_on_as_the_same_node(agents):
     fourth = Joining(agents)
     agents.nodes[0].agent._admission._expected.clear()  # As if a minute had passed.
@@ -222,6 +228,7 @@ def test_a_token_that_was_not_needed_is_not_used_up(agents):
     agents.join("z5")
 
 
+@pytest.mark.long
 def test_who_has_bought_both_keys_is_not_waited_for_and_joins_afterwards(agents):
     first = agents.nodes[0]
     first.agent._rotation.begin(first.agent._distribution.key_versions())

@@ -431,6 +431,7 @@ def _owners_view(proxy, container):
     return proxy.head(container, environ={AUTHORIZE: _owner}).headers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("method", ["PUT", "POST"])
 @pytest.mark.parametrize("header", OWNERS_ALONE)
 def test_whoever_may_write_does_not_change_what_is_the_owners(proxy, container, method, header):

@@ -118,6 +118,7 @@ def names(response):
     return [row["name"] for row in json.loads(response.body)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("nodes", ["strong", "available"], indirect=True)
 @pytest.mark.parametrize("is_in_sync", [False, True], ids=["D is empty", "D is in sync"])
 @pytest.mark.parametrize("lost", [(A,), (C,), (D,), (C, D)], ids=["A", "C", "D", "the node of C and D"])
@@ -141,6 +142,7 @@ def test_every_request_succeeds_with_one_drive_or_node_lost(nodes, is_in_sync, l
     assert proxy.get(ACCOUNT).status == 200
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_in_sync", [False, True], ids=["D is empty", "D is in sync"])
 @pytest.mark.parametrize("lost", [(A,), (C, D)], ids=["A", "the node of C and D"])
 def test_a_sharded_container_is_served_with_one_drive_or_node_lost(nodes, is_in_sync, lost):
@@ -165,6 +167,7 @@ WRITES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("lost", [(A, C), (A, D), (A, B)], ids=["A and C", "A and D", "A and B"])
 def test_a_majority_of_only_one_placement_is_no_quorum(nodes, lost):
     begin_move(nodes, is_in_sync=True)
@@ -209,6 +212,7 @@ def test_a_bucket_name_that_is_claimed_during_a_move_is_taken_for_the_previous_r
     assert bucket_names(proxy_with(nodes, BEFORE)).claim({}, "photos", "AUTH_b") == "AUTH_a"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("other", "is_in_sync"), [(BEFORE, False), (BEFORE, True), (AFTER, True)], ids=str)
 @pytest.mark.parametrize("lost_for_read", [(), (A,)], ids=["all respond", "A is lost"])
 def test_proxies_with_the_previous_or_next_ring_share_every_write(nodes, other, is_in_sync, lost_for_read):

@@ -91,6 +91,7 @@ def test_it_misses_nothing_that_others_write(nodes, late):
     assert {late.get(CONTAINER).headers["x-container-bytes-used"] for _ in range(6)} == {"5"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "headers", "body"),
     [

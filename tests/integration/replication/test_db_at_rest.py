@@ -109,6 +109,7 @@ LOSSES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("lose", LOSSES.values(), ids=LOSSES)
 def test_a_database_that_vanished_from_a_disk_is_back_after_one_pass_of_every_node(containers, nodes, lose):
     lose(directory(containers.broker(2, "c0")))

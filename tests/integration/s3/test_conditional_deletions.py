@@ -41,6 +41,7 @@ CASES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("delete", [delete_one, delete_many])
 @pytest.mark.parametrize("case", CASES)
 def test_size_and_time_are_those_of_the_version_to_delete(s3, bucket, case, delete):

@@ -65,6 +65,7 @@ BAD = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("tags", BAD.values(), ids=BAD)
 def test_what_is_no_set_changes_nothing(photos, tags):
     photos.tag("a/cat", {"a": "b"})

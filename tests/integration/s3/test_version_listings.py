@@ -68,6 +68,7 @@ def grouped(versions, prefix, delimiter):
     return kept, prefixes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("most", [1, 2, 3, 7, 1000])
 @pytest.mark.parametrize(
     ("prefix", "delimiter"),

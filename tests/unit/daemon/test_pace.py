@@ -10,6 +10,7 @@ def test_without_a_limit_nothing_waits():
     assert (pace.wait_s(10.0), pace.allowance(10.0)) == (0.0, None)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("per_second", [0.5, 3, 100, 12345])
 def test_over_a_minute_no_more_go_than_the_rate_allows(per_second):
     pace, now, gone = Pacer(per_second), 1000.0, 0

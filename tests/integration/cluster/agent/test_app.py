@@ -57,6 +57,7 @@ ALL = sorted(
 )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "target"), ALL, ids=lambda value: value.replace("/", " "))
 def test_cve_2023_28432_nothing_is_told_or_done_without_a_signature(served, method, target):
     agents, first = served
@@ -125,6 +126,7 @@ def test_a_body_that_is_too_large_is_refused_before_it_is_read(served):
         assert ask(agents, first, "POST", target, headers, body).status == 413
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("method", "target"), [each for each in ROUTES if each[0] != "GET"], ids=str)
 def test_a_member_that_sends_nonsense_is_told_so_and_changes_nothing(served, method, target):
     agents, first = served

@@ -224,6 +224,7 @@ MORE_LIES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "lie",
     [

@@ -196,6 +196,7 @@ def test_a_post_replaces_metadata_and_leaves_the_rest(client, bare):
     assert rows(client)["posted"]["hash"] == md5(b"body")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "headers, status",
     [

@@ -439,6 +439,7 @@ def test_an_empty_container_of_a_day_long_past_is_removed(expiry):
     assert expiry.proxy.head(f"/v1/.expiring_objects/{container}").status == 404
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "body",
     [b"{", b"{}", b"[1]", b'[{"count": 1}]', b'[{"name": "../x"}, {"name": "-5"}, {"name": "99999999999"}]'],

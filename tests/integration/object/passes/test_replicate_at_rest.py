@@ -105,6 +105,7 @@ LOSSES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("lose", LOSSES.values(), ids=LOSSES)
 def test_what_vanished_from_a_disk_is_back_after_one_pass_of_every_node(copies, replicators, lose):
     loser, *others = copies.primaries(NAME)

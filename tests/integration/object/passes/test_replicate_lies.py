@@ -56,6 +56,7 @@ HASHES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("answer", HASHES.values(), ids=HASHES)
 def test_suffix_hashes_that_are_none_are_refused_and_others_still_mended(nodes, copies, answer):
     first, liar, honest = copies.primaries(NAME)

@@ -61,6 +61,7 @@ OF_WHAT_IS_THERE = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", HOW)
 @pytest.mark.parametrize(("condition", "holds"), OF_WHAT_IS_THERE.values(), ids=OF_WHAT_IS_THERE)
 def test_a_condition_about_what_is_there(proxy, container, how, condition, holds):
@@ -73,6 +74,7 @@ def test_a_condition_about_what_is_there(proxy, container, how, condition, holds
         assert found.body == ({"small": b"new", "large": LARGE}.get(how, OLD) if holds else OLD)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("condition", "status"),
     [
@@ -113,6 +115,7 @@ def at_once(count, function):
     return Counter(bounded_map(count, function, range(count)))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["small", "large"])
 @pytest.mark.parametrize("name", "abcd")
 def test_of_many_who_create_a_name_one_does(proxy, nodes, container, how, name):
@@ -141,6 +144,7 @@ def test_a_counter_misses_no_step(proxy, nodes, container):
     assert proxy.get(f"{container}/n").body == b"20"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", "abcdefgh")
 def test_a_plain_write_is_never_lost_to_one_with_a_condition(proxy, nodes, container, name):
     """A conditional write that found the old object must be ordered before the plain write."""
@@ -174,6 +178,7 @@ def test_who_is_gone_before_it_writes_holds_others_up_for_a_while(proxy, contain
     assert write(proxy, f"{container}/o", "small", if_none_match="*") == 201
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("third", ["silent", "507 Insufficient Storage"])
 @pytest.mark.parametrize("how", ["small", "large", "DELETE"])
 def test_a_write_that_one_server_may_have_is_not_refused(tmp_path, how, third):

@@ -89,6 +89,7 @@ def test_nothing_is_refused_while_who_may_have_it_is_away(nodes, proxy, unanswer
     assert proxy.head(PATH, environ={RESOLVES_IN_DOUBT: True}).status == 503
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("ahead_ticks", [0, 100_000_000], ids=["one clock", "its clock was ahead"])
 def test_a_write_rules_it_out_while_who_has_it_is_away(nodes, proxy, unanswered, ahead_ticks):
     unanswered(0, ahead_ticks=ahead_ticks)

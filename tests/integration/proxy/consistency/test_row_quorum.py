@@ -106,6 +106,7 @@ def test_rows_are_sent_again_to_who_was_slow(nodes, proxy, primaries, write, sta
     assert listed(proxy) == expected.get(write, expected[put])
 
 
+@pytest.mark.sampled
 @EACH
 @pytest.mark.parametrize("later", ["PUT", "DELETE"])
 @pytest.mark.parametrize("takes_rows", [True, False])

@@ -117,6 +117,7 @@ def test_larger_segments_come_together_too(nodes, larger, way):
     assert 0 < len(nodes.asked("object", "COLLECT")) < len(LARGER) / 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("way", ["iterate", "transfer"])
 @pytest.mark.parametrize("after", [0, 1, 700_000, 1_500_000])
 def test_where_a_server_dies_on_the_way_the_rest_comes_from_another(fragile, way, after):

@@ -30,6 +30,7 @@ CONDITIONS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("condition", CONDITIONS)
 def test_an_object_goes_only_when_it_is_the_one_that_is_meant(s3, bucket, condition):
     headers, code = CONDITIONS[condition]
@@ -135,6 +136,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("why", REFUSED)
 def test_what_is_no_list_of_objects_deletes_nothing(s3, bucket, why):
     text, code = REFUSED[why]

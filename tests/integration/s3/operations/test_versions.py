@@ -76,6 +76,7 @@ HISTORIES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("history", HISTORIES)
 def test_there_is_one_null_version_and_it_keeps_its_id(s3, bucket, history):
     steps, kinds = HISTORIES[history]
@@ -90,6 +91,7 @@ def test_there_is_one_null_version_and_it_keeps_its_id(s3, bucket, history):
     assert [is_latest for _, _, is_latest, _ in listed] == [True] + [False] * (len(kinds) - 1)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("history", HISTORIES)
 def test_each_version_that_goes_uncovers_the_one_before(s3, bucket, history):
     play(s3, bucket, HISTORIES[history][0])
@@ -103,6 +105,7 @@ def test_each_version_that_goes_uncovers_the_one_before(s3, bucket, history):
     assert s3("DELETE", bucket).status == 204
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("history", HISTORIES)
 def test_older_versions_go_without_a_trace(s3, bucket, history):
     play(s3, bucket, HISTORIES[history][0])
@@ -115,6 +118,7 @@ def test_older_versions_go_without_a_trace(s3, bucket, history):
     assert versions(s3, bucket) == listed[:1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("steps", "target", "after"),
     [
@@ -173,6 +177,7 @@ def test_a_version_that_became_current_while_it_went_uncovers_the_one_before(sit
     assert found(s3, bucket) == "a"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("broken", [("HEAD", "/o"), ("GET", "\0versions\0"), ("PUT", "/o"), ("DELETE", "\0versions\0")])
 def test_a_version_that_cannot_go_safely_stays(site, s3, bucket, broken):
     method, mark = broken

@@ -70,6 +70,7 @@ def source(bucket, key="source"):
     return {"x-amz-copy-source": f"/{bucket}/{key}"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("fraction", [0.0, 0.2])
 @pytest.mark.parametrize("write", [plain, multipart, copy, versioned_copy, tagged_version, uncovered_null_version])
 def test_every_response_has_the_second_in_which_the_object_was_written(s3, bucket, set_clock, write, fraction):

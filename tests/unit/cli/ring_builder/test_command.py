@@ -157,6 +157,7 @@ SEARCHES = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("text", "ids"), SEARCHES.items(), ids=SEARCHES.keys())
 def test_search_by_any_part(ring, text, ids):
     assert [device["id"] for device in ring.json("search", text)["devices"]] == ids

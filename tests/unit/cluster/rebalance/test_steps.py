@@ -103,6 +103,7 @@ def test_a_step_moves_one_replica_of_a_partition_at_the_most(cluster):
         before = after
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "fact",
     [

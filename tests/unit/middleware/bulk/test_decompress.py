@@ -24,6 +24,7 @@ def read(packed, part, size=1000):
     return b"".join(pieces)
 
 
+@pytest.mark.sampled
 @PACKERS
 @pytest.mark.parametrize("size", [1, 999, 1 << 20])
 @pytest.mark.parametrize("cuts", [(), (50_000,), (0, 1, 60_000, 108_890)], ids=["one part", "two", "five"])

@@ -160,6 +160,7 @@ def test_a_place_for_versions_is_removed_whatever_the_value(site, name, value):
     assert f"x-{name}".lower() not in site.head(container).headers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -227,6 +228,7 @@ def kept_in(site, kind, container):
     return lambda: json.loads(site.get(place).body)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["enabled", "versions", "history"])
 @pytest.mark.parametrize("why", REFUSED)
 def test_a_put_that_stores_nothing_leaves_no_version(site, kind, why):

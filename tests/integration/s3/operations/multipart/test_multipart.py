@@ -88,6 +88,7 @@ def test_who_completes_again_hears_the_same(s3, bucket, upload):
     assert first.status == second.status == 200 and first.body == second.body
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("parts", "code"),
     [
@@ -159,6 +160,7 @@ def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload
     assert s3.request("GET", f"/{bucket}/k").body == b"new!"
 
 
+@pytest.mark.long
 def test_one_replaced_part_of_10000_has_a_few_asked_for(s3, bucket, upload):
     """No more than the marks of all hundreds, and the parts of one."""
     old, new = md5(b"old!"), md5(b"new!")
@@ -292,6 +294,7 @@ def test_a_range_reads_the_manifests_that_it_needs(s3, bucket, large):
     assert len(s3.swift.methods("GET")) == 2, "the object's own manifest and a part; that between them is remembered"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("number", [1, 3, 4, 10])
 def test_a_part_is_read_by_its_place(s3, bucket, large, number):
     got = s3.request("GET", f"/{bucket}/k", f"partNumber={number}")
@@ -378,6 +381,7 @@ def test_parts_that_are_not_used_go_when_the_upload_is_complete(s3, bucket, uplo
     assert len([name for name in behind(s3, bucket) if name.startswith("\0part")]) == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["s3-delete", "swift-delete", "s3-put", "swift-put", "with-segments", "by-upload"])
 def test_parts_go_with_their_object(s3, bucket, upload, how):
     upload.put(1, b"xxxx")
@@ -540,6 +544,7 @@ def test_a_part_may_be_some_bytes_of_another_object(s3, bucket, upload):
     assert s3.request("GET", f"/{bucket}/k").body == b"234560123456789"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("range_", "code"),
     [
