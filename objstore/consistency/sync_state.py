@@ -95,7 +95,8 @@ class SyncStateStore:
         try:
             found = os.stat(self._path(drive))
         except OSError:
-            return NONE if self._is_tracked(drive) else None
+            # The first file and its record may both have appeared since the stat().
+            return self._read(drive) if self._is_tracked(drive) else None
         except ValueError:
             return NONE  # The name contains NUL, and the request is about to be rejected for that.
         known = self._known.get(drive)
@@ -119,16 +120,26 @@ class SyncStateStore:
                 inode = os.fstat(fd).st_ino
             finally:
                 os.close(fd)
-            # Record the new file first, so that a reader of it finds the record. The previous file stays valid until
-            # the rename.
-            if os.path.isdir(self._memory):
-                before = (self._recorded(drive) or [])[:2]
-                fs.replace_file(self._record_path(drive), " ".join([ballot.mark, str(inode), *before]).encode())
+            # The drive must stay in sync at every step. An existing record names the new file before the rename, and
+            # keeps the previous one. A first record comes after the rename, or the drive would appear to be emptied.
+            recorded = self._recorded(drive)
+            if recorded is not None:
+                self._record(fs, drive, [ballot.mark, str(inode), *recorded[:2]])
             fs.rename_durable(temporary, path)
         except BaseException:
             fs.unlink(temporary)
             raise
+        if recorded is None:
+            self._record(fs, drive, [ballot.mark, str(inode)])
         return ballot
+
+    def lacks_record(self, drive: str) -> bool:
+        """Returns whether the state must be written again, because the loss of its file would go unnoticed."""
+        return os.path.isdir(self._memory) and self._recorded(drive) is None
+
+    def _record(self, fs: Fs, drive: str, fields: list[str]) -> None:
+        if os.path.isdir(self._memory):
+            fs.replace_file(self._record_path(drive), " ".join(fields).encode())
 
     def _read(self, drive: str) -> SyncState:
         """Reads the drive's file. Returns NONE if it is unreadable, belongs to another drive or is too old."""

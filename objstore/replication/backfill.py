@@ -93,7 +93,7 @@ class Backfill:
         known = self._votes.ballot(drive)
         # A drive without a sync state has so far counted as in sync for every partition, and continues to.
         has = kept if known is None else known.under(ring.partition_count) & kept
-        if known is None or has != known.partitions or not self._is_fresh(known):
+        if known is None or has != known.partitions or not self._is_fresh(known) or self._votes.lacks_record(drive):
             known = self._votes.write(self._fs, drive, SyncState(has, ring.partition_count))
         if not has >= assigned:
             return StalePartitions(ring, own, known.mark, sorted(map(int, assigned - has)))

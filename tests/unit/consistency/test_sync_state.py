@@ -124,3 +124,36 @@ def test_a_file_that_was_not_put_in_place_changes_nothing(drive):
 @pytest.mark.parametrize("count, partitions", [(8, {"0", "3"}), (16, {"0", "1", "6", "7"}), (4, set()), (32, set())])
 def test_a_partition_becomes_two_when_their_number_is_doubled(count, partitions):
     assert SyncState(frozenset({"0", "3"}), 8).under(count) == partitions
+
+
+class ObservedFs(Fs):
+    """Calls observe() before and after each step that other processes can see."""
+
+    def __init__(self, observe):
+        super().__init__()
+        self._observe = observe
+
+    def replace_file(self, *arguments, **options):
+        self._observe()
+        super().replace_file(*arguments, **options)
+        self._observe()
+
+    def rename_durable(self, *arguments, **options):
+        self._observe()
+        super().rename_durable(*arguments, **options)
+        self._observe()
+
+
+@pytest.mark.parametrize("before", ["untracked", "unrecorded", "recorded"])
+def test_a_drive_stays_in_sync_while_its_state_is_written(drive, before):
+    """If another drive has failed, even a moment as a stale replica fails requests."""
+    if before != "recorded":
+        (drive.memory / "votes-d1-objects").unlink()
+    if before == "untracked":
+        emptied(drive)
+    seen = []
+    fs = ObservedFs(lambda: seen.append(drive.votes().has("d1", "3")))
+    drive.votes().write(fs, "d1", SyncState(frozenset({"0", "3"}), 8))
+    assert seen and all(seen)
+    emptied(drive)
+    assert drive.has() == []

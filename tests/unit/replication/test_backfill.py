@@ -152,3 +152,14 @@ def test_the_destination_needs_the_source_too_and_catches_up_a_second_time(node)
     node.clock.advance(RING_KNOWN_S)
     assert (node.run_pass(moving), sorted(node.peers.asked)) == (0, [(1, (0,)), (2, (0,)), (3, (0,))])
     assert node.catching_up.lacking("d1", moving, OWN) is None
+
+
+def test_a_pass_restores_the_record_that_reveals_an_emptied_drive(tmp_path):
+    node = Node(tmp_path)
+    node.run_pass()
+    (tmp_path / "cache" / "votes-d1-objects").unlink()
+    node.run_pass()
+    assert node.has() == ASSIGNED
+    shutil.rmtree(node.drive)
+    node.drive.mkdir()
+    assert node.has() == set()
