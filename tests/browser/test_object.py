@@ -92,6 +92,7 @@ def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, as
     until(lambda: "x-delete-at" not in ask("HEAD", "/c/o")[1], "it stays")
 
 
+@pytest.mark.long
 def test_an_earlier_version_is_restored(owner, ask):
     owner.presses("New container")
     owner.types("Name", "c")

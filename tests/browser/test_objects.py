@@ -97,6 +97,7 @@ def test_a_container_that_keeps_versions_is_deleted_with_them(owner, ask):
     assert ask("HEAD", "/c")[0] == 404
 
 
+@pytest.mark.long
 def test_a_folder_that_is_dropped_arrives_with_its_paths_and_replaces_nothing_unasked(owner, ask, tmp_path):
     folder = tmp_path / "trip"
     (folder / "day 1").mkdir(parents=True)
@@ -127,6 +128,7 @@ def test_a_file_that_is_dropped_beside_a_container_does_not_take_the_place_of_th
     assert "astray" not in owner.page() and len(owner.driver.window_handles) == 1
 
 
+@pytest.mark.long
 def test_a_download_is_a_file_with_the_bytes_and_the_name(owner, ask):
     ask("PUT", "/c")
     ask("PUT", "/c/größe & co.txt", b"contents")

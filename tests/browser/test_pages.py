@@ -48,7 +48,7 @@ def test_of_a_hundred_thousand_names_a_few_are_in_the_page_and_all_can_be_reache
     until(lambda: owner.names() == [f"name-09999{digit}" for digit in range(10)], "ten are found")
 
 
-@pytest.mark.long_except("360")
+@pytest.mark.long
 @pytest.mark.parametrize("width", [360, 1280, 2560])
 def test_nothing_is_wider_than_the_screen(owner, ask, width):
     long = "x" * 250

@@ -115,6 +115,7 @@ def test_nobody_deletes_who_they_are_logged_in_as(operator):
     operator.sees("ask another administrator to make this change")
 
 
+@pytest.mark.long
 def test_what_a_user_may_do_in_another_account(operator, cluster):
     name = f"a-{operator.number}:ann"
     cluster.add_user(name, "k", ".admin")

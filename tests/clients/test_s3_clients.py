@@ -40,7 +40,7 @@ def tree(tmp_path):
     return source
 
 
-@pytest.mark.long_except("s3cmd")
+@pytest.mark.long
 def test_a_tree_goes_up_and_comes_back_while_a_node_dies(cluster, driver, tree, tmp_path):
     bucket, wanted = f"tree-by-{driver.name}", material.hashes(tree)
     driver.make_bucket(bucket)
@@ -53,7 +53,7 @@ def test_a_tree_goes_up_and_comes_back_while_a_node_dies(cluster, driver, tree, 
         assert material.hashes(tmp_path / "back") == wanted
 
 
-@pytest.mark.long_except("boto3", "rclone")
+@pytest.mark.long
 def test_a_bucket_goes_with_all_that_is_in_it(driver, tmp_path):
     (tmp_path / "few").mkdir()
     for name in ("a b", "ü"):

@@ -101,6 +101,7 @@ def test_once_ends_with_a_word_about_what_was_done(cluster):
     assert (done.returncode, done.stdout.split(" in ")[0]) == (0, "object-updater: 0 jobs")
 
 
+@pytest.mark.long
 def test_once_fails_when_something_could_not_be_done(cluster):
     cluster.init()
     cluster.directory.nodes.joinpath("n1", "d1").rename(cluster.directory.root / "away")
@@ -169,6 +170,7 @@ def test_its_service_manager_hears_of_its_life_and_sigterm_ends_it(cluster, tmp_
         unit.close()
 
 
+@pytest.mark.long
 def test_a_reload_takes_over_what_is_right_and_leaves_the_old_where_it_is_wrong(cluster, tmp_path):
     cluster.init()
     unit = Unit(cluster, tmp_path)
@@ -190,6 +192,7 @@ def test_a_reload_takes_over_what_is_right_and_leaves_the_old_where_it_is_wrong(
         unit.close()
 
 
+@pytest.mark.long
 def test_sigterm_ends_a_daemon_that_waits_for_a_frozen_server(cluster, tmp_path):
     cluster.init()
     cluster.configure("object-updater", "interval", 0, kind="object")
@@ -216,6 +219,7 @@ def test_sigterm_ends_a_daemon_that_waits_for_a_frozen_server(cluster, tmp_path)
             os.kill(pid, signal.SIGCONT)
 
 
+@pytest.mark.long
 def test_a_container_that_an_account_server_missed_is_told_to_it(cluster):
     cluster.init()
     cluster.configure("container-updater", "interval", 1, kind="container")
@@ -242,6 +246,7 @@ def three_disks(cluster):
     return cluster
 
 
+@pytest.mark.long
 def test_workers_share_the_disks_and_one_that_dies_is_started_again(three_disks, tmp_path):
     cache = three_disks.directory.cache("n1")
 
@@ -271,6 +276,7 @@ def entries(cache):
     return recon.read(recon.recon_file(cache, "daemons"))
 
 
+@pytest.mark.long
 def test_once_waits_for_all_workers(three_disks):
     for name in ("d1", "d2", "d3"):
         broken = three_disks.directory.nodes / "n1" / name / "async_pending" / "abc"

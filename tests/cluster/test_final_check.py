@@ -121,6 +121,7 @@ def test_harm_is_found(scene, tmp_path, harm, kinds):
     assert scene.problems() == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("expected", "kind"),
     [

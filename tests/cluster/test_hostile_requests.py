@@ -153,6 +153,7 @@ def test_a_policy_of_many_values_against_long_headers(cluster, s3, servers, meth
         assert cluster.ask(method, "/values/o", headers).status in (400, 403)
 
 
+@pytest.mark.long
 def test_other_requests_are_served_during_an_expensive_multi_delete(cluster, s3):
     """Every key is refused by the policy alone, so the proxy never has to wait for a storage server."""
     s3("PUT", "/many")

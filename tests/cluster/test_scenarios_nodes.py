@@ -183,6 +183,7 @@ def test_nodes_are_killed_while_clients_write(scene, cluster):
     scene.heal()
 
 
+@pytest.mark.long
 def test_everything_dies_at_once_and_comes_back(scene, cluster):
     """As when the whole room loses its power, but for what disks lose."""
     fill(scene, "power")

@@ -74,6 +74,7 @@ def test_it_tells_the_service_manager_when_it_serves_and_when_it_stops(cluster, 
     assert "stopped role=proxy-server" in unit.log.read_text()
 
 
+@pytest.mark.long
 def test_no_request_is_dropped_while_it_reloads(cluster, unit):
     assert unit.heard() == "READY=1"
     is_over, results = threading.Event(), []
@@ -113,6 +114,7 @@ def test_a_request_in_progress_ends_before_its_worker_does(cluster, unit):
     until(lambda: not any(map(is_alive, old)), "old workers gone")
 
 
+@pytest.mark.long
 def test_a_wrong_file_at_a_reload_changes_nothing(cluster, unit):
     assert unit.heard() == "READY=1"
     old = unit.workers()
@@ -137,6 +139,7 @@ def test_a_storage_server_runs_alone(cluster, tmp_path, kind):
         unit.close()
 
 
+@pytest.mark.long
 def test_a_conf_d_directory_is_one_file(cluster, tmp_path):
     parts = tmp_path / "proxy-server.conf.d"
     parts.mkdir()

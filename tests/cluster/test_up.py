@@ -110,6 +110,7 @@ def test_no_process_outlives_a_supervisor_killed_with_9(cluster):
     until(lambda: not any(map(is_alive, pids)), "every process is gone")
 
 
+@pytest.mark.long
 def test_ctrl_c_stops_everything_soon_even_frozen_processes(cluster):
     cluster.start()
     pids = cluster.pids()
@@ -148,6 +149,7 @@ def test_a_taken_port_is_named_with_the_setting_it_comes_from(cluster):
     )
 
 
+@pytest.mark.long
 def test_a_taken_port_in_the_background_is_said_too(cluster):
     port = int(cluster.init().endpoint.rpartition(":")[2])
     with listen(("127.0.0.1", port)):
@@ -247,6 +249,7 @@ def test_no_key_is_in_a_log_or_in_what_a_pipe_gets(cluster):
         assert secret not in cluster.output()
 
 
+@pytest.mark.long
 def test_a_terminal_gets_the_key_and_lines_that_work(cluster):
     directory = cluster.init().directory.root
     master, slave = pty.openpty()
@@ -281,6 +284,7 @@ def test_the_printed_lines_work_from_a_pipe_too(cluster):
     assert answer.stdout.startswith("HTTP/1.1 200"), answer
 
 
+@pytest.mark.long
 def test_a_user_added_to_a_running_cluster_can_log_in(cluster):
     cluster.start()
     cluster.add_user("photos:alice", "wonder", ".admin")
@@ -288,6 +292,7 @@ def test_a_user_added_to_a_running_cluster_can_log_in(cluster):
     until(lambda: cluster.raw_request("GET", "/auth/v1.0", headers=headers)[0] == 200, "alice can log in")
 
 
+@pytest.mark.long
 def test_a_held_node_comes_back_with_its_data(cluster):
     cluster.start()
     cluster.kill_node("n1")
@@ -306,6 +311,7 @@ def test_a_reload_takes_a_new_setting_over(cluster):
     assert cluster.raw_request("GET", "/healthcheck")[0] == 503
 
 
+@pytest.mark.long
 def test_policies_and_fractional_counts_of_nodes(tmp_path):
     with Cluster(tmp_path / "c", nodes=3, policies=("gold:3", "tin:2")) as cluster:
         assert cluster.request("PUT", "/tins", headers={"X-Storage-Policy": "tin"})[0] == 201

@@ -42,6 +42,7 @@ def test_a_signal_that_ends_it_is_its_exit_code(tmp_path):
     cluster.close()
 
 
+@pytest.mark.long
 def test_nothing_outlives_who_started_it(tmp_path):
     command = [sys.executable, "-c", STARTS_AND_DIES, str(tmp_path / "c")]
     done = subprocess.run(command, stdout=subprocess.PIPE, timeout=PATIENCE_S)

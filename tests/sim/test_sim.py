@@ -88,7 +88,7 @@ def passes(*arguments):
 
 
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
-    assert "3 seeds, 0 failed" in passes("--seeds", "1..3")
+    assert "2 seeds, 0 failed" in passes("--seeds", "1..2")
 
 
 def test_the_cluster_heals_on_the_memory_engine():
@@ -109,7 +109,7 @@ def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
 
 @pytest.mark.long
 def test_after_all_faults_everything_is_there_in_many_more_runs():
-    assert "247 seeds, 0 failed" in passes("--seeds", "4..250", "--jobs", "2")
+    assert "248 seeds, 0 failed" in passes("--seeds", "3..250", "--jobs", "2")
 
 
 @pytest.mark.long
@@ -164,17 +164,15 @@ def test_no_read_misses_an_acknowledged_write(faults, seeds):
     assert re.search(r"^runs that hold +8$", told, re.MULTILINE), told
 
 
-@pytest.mark.long_except("busy-1..1")
-@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "1..1"), ("busy", "2..3"), ("3", "1..3")])
+@pytest.mark.long
+@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "1..3"), ("3", "1..3")])
 def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults, seeds):
     passes("--mix", "churn", "--seeds", seeds, "--faults", faults, "--jobs", "2")
 
 
-@pytest.mark.parametrize(
-    ("faults", "seeds"), [("busy,clocks", "1..1"), pytest.param("busy,clocks", "2..40", marks=pytest.mark.long)]
-)
-def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice(faults, seeds):
-    passes("--mix", "race", "--seeds", seeds, "--faults", faults, "--jobs", "2")
+@pytest.mark.long
+def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice():
+    passes("--mix", "race", "--seeds", "1..40", "--faults", "busy,clocks", "--jobs", "2")
 
 
 @pytest.mark.long

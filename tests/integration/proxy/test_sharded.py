@@ -111,6 +111,7 @@ def random_query(rng, bounds):
     return query | {key: value for key, (chance, value) in choices.items() if rng.random() < chance}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("site", "seed"),
     [
@@ -156,6 +157,7 @@ def test_every_listing_equals_that_of_an_unsharded_container(site, seed, monkeyp
     check("the root has not heard of the new shards")
 
 
+@pytest.mark.long
 @BOTH
 def test_writes_are_listed_while_no_range_has_been_cleaved(site):
     site.put(*NAMES)
@@ -167,6 +169,7 @@ def test_writes_are_listed_while_no_range_has_been_cleaved(site):
     assert site.names() == ["b/1", "b/2", "m", "n ü", "new"]
 
 
+@pytest.mark.long
 def test_replicas_in_different_states_agree(site):
     """One is sharded, one is sharding and one has not begun; each of them has missed a write."""
     sharding = site.sharding()
@@ -209,6 +212,7 @@ def test_a_range_that_names_a_container_of_another_account_is_not_followed(site)
     assert live_names(sharding, "AUTH_other/c") == []
 
 
+@pytest.mark.long
 @BOTH
 def test_servers_without_tombstone_listings_are_read_as_swift_reads_them(site, monkeypatch):
     monkeypatch.setattr(shard_range, "wants_rows", lambda header: False)

@@ -249,6 +249,7 @@ def test_whatever_the_other_side_says_nothing_is_lost_and_nothing_passes_for_don
     assert listing(world.there, world.far) == before and done(world)
 
 
+@pytest.mark.long
 def test_a_side_that_only_takes_some_gets_the_others_later(world):
     for number in range(12):
         put(world, f"o{number:02}")
@@ -271,6 +272,7 @@ def test_a_head_that_lies_about_what_is_there_is_found_out_by_a_later_change_alo
     assert done(world) and listing(world.there, world.far) == []
 
 
+@pytest.mark.long
 def test_a_peer_that_is_away_is_left_alone_after_a_few_rows(world):
     for number in range(40):
         put(world, f"o{number:03}")
@@ -282,6 +284,7 @@ def test_a_peer_that_is_away_is_left_alone_after_a_few_rows(world):
     assert [daemon.run(job) for job in daemon.jobs(EVERYTHING)] == [{"suppressed": 1}] and not world.way.seen
 
 
+@pytest.mark.long
 def test_one_primary_alone_brings_everything(world):
     """The other primaries are permanently down. Their share of the rows is sent once their turn has passed."""
     for number in range(20):

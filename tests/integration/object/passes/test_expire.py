@@ -256,6 +256,7 @@ class TestANodeThatIsAway:
 
 
 class TestSharing:
+    @pytest.mark.long
     def test_numbered_processes_do_every_entry_once_between_them(self, expiry):
         paths = [f"/v1/AUTH_a/c/o{number}" for number in range(12)]
         for path in paths:

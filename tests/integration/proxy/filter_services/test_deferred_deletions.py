@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from objstore.container.app import app_factory
 from objstore.http.wsgi.response import page
 from objstore.wire.expiry_queue import task_of
@@ -15,6 +17,7 @@ def entries(proxy, account="/v1/.expiring_objects"):
     return found
 
 
+@pytest.mark.long
 def test_every_object_has_an_entry_that_the_expirer_understands(nodes):
     proxy = nodes.proxy()
     names = [f"o{number}" for number in range(60)] + ["\u2603/x", "a b"]

@@ -108,6 +108,7 @@ def test_a_range_of_them_is_cut_where_it_was_asked(nodes, large):
 LARGER = [bytes([index]) * size for index, size in enumerate([65_537, 1 << 20, 3, 900_000, 1 << 19] * 5)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["iterate", "transfer"])
 def test_larger_segments_come_together_too(nodes, larger, way):
     site = site_of(nodes)
@@ -129,6 +130,7 @@ def test_where_a_server_dies_on_the_way_the_rest_comes_from_another(fragile, way
     assert drained(site, path, way) == b"".join(LARGER)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["iterate", "transfer"])
 def test_damage_found_on_the_way_is_never_seen(fragile, way):
     site = site_of(fragile)
@@ -192,6 +194,7 @@ def test_a_segment_that_changed_near_the_start_is_a_conflict(nodes):
     assert site.get(path).status == 409
 
 
+@pytest.mark.long
 def test_a_segment_that_has_become_a_link_is_followed(nodes):
     site = site_of(nodes)
     path = put_large(site)
@@ -222,6 +225,7 @@ def test_who_wants_more_than_any_replica_gets_gets(nodes, headers):
         assert not nodes.asked("object", "COLLECT")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("status", [400, 405, 500, 501, 507])
 def test_servers_that_do_not_collect_are_asked_by_gets(nodes, large, status):
     with _collects_answered(nodes, page(status)):
@@ -277,6 +281,7 @@ def test_a_server_that_dies_in_its_answer_is_stood_in_for(nodes, large):
         assert site_of(nodes).get(large).body == b"".join(BODIES)
 
 
+@pytest.mark.long
 def test_a_node_that_is_silent_costs_a_moment(fragile):
     path = put_large(site_of(fragile))
     fragile.stop(1, ("object",))

@@ -77,6 +77,7 @@ def test_a_post_reaches_who_missed_the_object(nodes, proxy, primaries):
     assert {proxy.head(PATH).headers.get("x-object-meta-colour") for _ in range(12)} == {"blue"}
 
 
+@pytest.mark.long_except("small")
 @SIZES
 def test_without_a_majority_nothing_is_promised(nodes, proxy, primaries, size):
     proxy.put(PATH, body=b"a" * size)
