@@ -20,7 +20,7 @@ every change to objstore changes what a seed does.
 CAUGHT_BY_MORE = {
     "lost on the way": ("plain", "1..20"),
     "last row wins": ("plain", "1..20"),
-    "early removal": ("deep", "1..40"),
+    "early removal": ("deep", "50..130"),
     "one is enough": ("plain", "50..130"),
     "rows dropped": ("deep", "1..40"),
     "unchecked reads": ("deep", "1..60"),
