@@ -45,7 +45,7 @@ def pytest_collection_finish():
     gc.freeze()
 
 
-@pytest.fixture(scope="module", autouse=True)
+@pytest.fixture(autouse=True)
 def _close_files_of_stopped_servers():
     """Servers that ran in this process keep their databases open until they are collected, and a process of this size
     rarely runs a full collection by itself."""

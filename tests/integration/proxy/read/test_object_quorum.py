@@ -5,7 +5,7 @@ import pytest
 from objstore.object.handlers import times
 from objstore.proxy.read import object_quorum
 from tests.support.http import wait_until
-from tests.support.storage_nodes import STRONG, Away, StorageNodes
+from tests.support.storage_nodes import PATIENT, STRONG, Away, StorageNodes
 
 PATH = "/v1/AUTH_a/c/o"
 SIZES = pytest.mark.parametrize("size", [3, 100_000], ids=["small", "large"])
@@ -44,10 +44,11 @@ def several(proxy, method="GET", times=12):
 
 
 @SIZES
-def test_every_read_has_what_one_replica_missed(nodes, proxy, primaries, size):
-    proxy.put(PATH, body=b"a" * size)
+def test_every_read_has_what_one_replica_missed(nodes, primaries, size):
+    proxy = nodes.proxy(**PATIENT)
+    assert proxy.put(PATH, body=b"a" * size).status == 201
     with Away(nodes, primaries[0]):
-        proxy.put(PATH, body=b"b" * size)
+        assert proxy.put(PATH, body=b"b" * size).status == 201
     assert several(proxy) == {(200, b"b" * size)}
     with Away(nodes, primaries[1]):
         proxy.post(PATH, {"X-Object-Meta-Colour": "blue"})
