@@ -12,7 +12,7 @@ from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import call
 from objstore.runtime import green
 from tests.support.pipeline import make_environ
-from tests.support.storage_nodes import PATIENT, StorageNodes, eventually
+from tests.support.storage_nodes import StorageNodes, eventually
 
 BIG = bytes(range(251)) * 5000
 FAST = {"post_quorum_timeout": "0.05", "lend_timeout": "0.1", "concurrency_timeout": "0.05", "conn_timeout": "0.2"}
@@ -682,7 +682,7 @@ def test_metadata_is_posted_to_copies_that_lie_on_handoffs_alone(tmp_path, copie
 
 
 def test_a_post_to_what_was_deleted_is_404_though_one_replica_has_not_heard_of_it(fragile):
-    proxy = fragile.proxy(**PATIENT, node_timeout="10")
+    proxy = fragile.proxy(**dict.fromkeys((*DEFAULT_TIMES, "node_timeout"), "10"))
     proxy.put("/v1/AUTH_a/c/o", body=b"x")
     away = primaries_of(fragile, proxy, "AUTH_a", "c", "o")[0]
     kept = fragile.device_root(away) / f"sd{away}" / "objects"
