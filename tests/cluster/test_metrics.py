@@ -116,10 +116,10 @@ def test_a_storage_server_tells_of_its_node_and_its_daemons(cluster, kind):
 
     def has_replicated():
         found = samples(cluster, ("127.0.0.1", address[0]))
-        return found if sum_of(found, "objstore_replication_timestamp_seconds", kind=kind) else None
+        started = sum_of(found, "objstore_daemon_pass_start_timestamp_seconds", daemon=f"{kind}-replicator")
+        return found if started and sum_of(found, "objstore_replication_timestamp_seconds", kind=kind) else None
 
     found = until(has_replicated, "a pass of the replicator is seen")
     assert sum_of(found, "objstore_http_requests_total", api="cluster", method="PUT") >= 1
     assert sum_of(found, "objstore_drive_mounted") == 1
     assert sum_of(found, "objstore_ring_version", ring=kind) >= 1
-    assert sum_of(found, "objstore_daemon_pass_start_timestamp_seconds", daemon=f"{kind}-replicator") > 0

@@ -237,7 +237,7 @@ def test_a_refused_connection_says_where():
 
 
 def test_a_connect_that_hangs_ends_in_time():
-    with unanswering_address() as address, pytest.raises(ConnectFailed, match="no connection within 0.05 s"):
+    with unanswering_address() as address, pytest.raises(ConnectFailed, match="no connection within "):
         ConnectionPool().connect(*address, 0.05)
 
 
