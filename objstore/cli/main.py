@@ -11,8 +11,10 @@ import importlib
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import TextIO
 
+from objstore.cli.environment import parse_with_variables
 from objstore.cli.parsing import parse_arguments
 from objstore.cli.terminal import INTERRUPTED, OK, USAGE, CommandError, Terminal, stop_writing
 from objstore.config.errors import EX_CONFIG, ConfigError
@@ -25,6 +27,7 @@ COMMANDS = {
     "status": "show the health of a running cluster, its processes and its daemons",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
+    "env": "print the settings for aws, rclone, s3cmd, mc and swift",
     "down": "stop a running cluster",
     "user": "list, add and remove users; change and show their keys",
     "node": "stop, start, drain or remove a node; issue join tokens",
@@ -43,6 +46,8 @@ COMMANDS = {
     "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OBJECT_COMMANDS = frozenset({"ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"})
+_WITH_VARIABLES = frozenset({"up", "init"})
+"""Commands that also take each option from the variable OBJSTORE_<OPTION>."""
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
@@ -73,8 +78,8 @@ def main(
         add_help=argv[0] not in _OWN_HELP,
     )
     command.add_arguments(parser)
-    arguments = parse_arguments(parser, argv[1:])
-    return run_command(lambda: int(command.run(arguments, terminal)), terminal)
+    parse = partial(parse_with_variables, environ=terminal.environ) if argv[0] in _WITH_VARIABLES else parse_arguments
+    return run_command(lambda: int(command.run(parse(parser, argv[1:]), terminal)), terminal)
 
 
 def run_command(run: Callable[[], int], terminal: Terminal) -> int:

@@ -48,6 +48,11 @@ class ClusterDirectory:
     def run(self) -> Path:
         return self.root / "run"
 
+    @property
+    def buckets_pending(self) -> Path:
+        """A file that exists until the buckets that `objstore up --buckets` names have been created."""
+        return self.run / "buckets.pending"
+
     def cache(self, node: str) -> Path:
         """Returns the directory of a node's recon cache."""
         return self.root / "cache" / node

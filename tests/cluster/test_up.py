@@ -4,7 +4,6 @@ import json
 import os
 import pty
 import re
-import shlex
 import signal
 import subprocess
 import sys
@@ -250,7 +249,7 @@ def test_no_key_is_in_a_log_or_in_what_a_pipe_gets(cluster):
 
 
 @pytest.mark.long
-def test_a_terminal_gets_the_key_and_lines_that_work(cluster):
+def test_a_terminal_gets_the_secret_key(cluster):
     directory = cluster.init().directory.root
     master, slave = pty.openpty()
     process = subprocess.Popen(
@@ -261,27 +260,12 @@ def test_a_terminal_gets_the_key_and_lines_that_work(cluster):
     try:
         while "rclone" not in seen or not seen.endswith("\n"):
             seen += os.read(master, 65536).decode()
-        assert f"  key        {cluster.key()}\r\n" in seen
-        (line,) = re.findall(r"^  (curl .*)\r$", seen, re.M)
-        answer = subprocess.run(line.replace("curl", "curl -s"), shell=True, capture_output=True, text=True)
-        assert answer.stdout.startswith("HTTP/1.1 200"), answer
+        (key_id,) = re.findall(r"^  access key (.*)\r$", seen, re.M)
+        assert f"  secret key {objstore('user', 'secret', directory, key_id)[1].strip()}\r\n" in seen
     finally:
         process.send_signal(signal.SIGINT)
         process.wait(PATIENCE_S)
         os.close(master)
-
-
-@pytest.mark.long
-def test_the_printed_lines_work_from_a_pipe_too(cluster):
-    cluster.start()
-    (words,) = re.findall(r"^  objstore (ls --cluster .*)$", cluster.output(), re.M)
-    assert cluster.request("PUT", "/listed")[0] == 201
-    until(lambda: objstore(*shlex.split(words)) == (0, "listed\n", ""), "the container is listed")
-    (line,) = re.findall(r"^  (curl .*)$", cluster.output(), re.M)
-    here = f"{sys.executable} -m objstore.cli.main"
-    line = line.replace("$(objstore ", f"$({here} ").replace("curl", "curl -s", 1)
-    answer = subprocess.run(line, shell=True, capture_output=True, text=True)
-    assert answer.stdout.startswith("HTTP/1.1 200"), answer
 
 
 @pytest.mark.long

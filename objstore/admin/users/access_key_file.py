@@ -66,7 +66,8 @@ class AccessKeyFile:
         return [pair for _, pair, _ in self._lines() if identity in ("", pair.identity)]
 
     def put(self, pair: KeyPair) -> None:
-        """Adds an access key or records its revocation. A revoked key stays revoked.
+        """Adds an access key or records its revocation. A revoked key stays revoked, and a chosen key replaces the
+        previous chosen key.
 
         Raises UserError if the key cannot be written as a line.
         """
@@ -78,7 +79,10 @@ class AccessKeyFile:
             raise UserError(f"access key {pair.id!r}: it cannot be stored unchanged in the configuration file")
         lines = list(self._lines())
         for section, known, entry in lines:
-            if known.id == pair.id:
+            if known.is_chosen and pair.is_chosen:
+                section.replace(entry, pair.value)
+                return
+            if known.id == pair.id and not known.is_chosen and not pair.is_chosen:
                 if pair.is_revoked and not known.is_revoked:
                     section.replace(entry, pair.value)
                 return
@@ -90,8 +94,11 @@ class AccessKeyFile:
         """Revokes the keys of a tempauth user who is being removed, so that a later user of that name does not inherit
         them."""
         for section, pair, entry in list(self._lines()):
-            if section is self._tempauth and pair.identity == identity and not pair.is_revoked:
+            if section is self._tempauth and pair.identity == identity and not (pair.is_revoked or pair.is_chosen):
                 section.replace(entry, pair.revoked().value)
+        for section, pair, entry in list(self._lines()):
+            if pair.identity == identity and pair.is_chosen:
+                section.remove(entry)
 
     def _section_for(self, identity: str) -> SectionFile:
         """Returns the section for the user's keys.

@@ -160,6 +160,11 @@ class LocalUsers:
     def revoke_access_key(self, key_id: str) -> list[str]:
         with locked(self.directory):
             keys = self._keys()
+            if keys.find(key_id).is_chosen:
+                raise UserError(
+                    f"the access key {key_id} was chosen at start; to replace it, restart every node with another "
+                    "OBJSTORE_ACCESS_KEY or OBJSTORE_SECRET_KEY"
+                )
             pair = keys.find(key_id).revoked()
             keys.put(pair)
         journal.note(self.directory, self.author, "user", "revoke-key", key_id)

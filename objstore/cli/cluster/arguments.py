@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import argparse
 import re
+from collections.abc import Mapping
 from pathlib import Path
 
 from objstore.admin import supervisor
 from objstore.admin.supervisor import SupervisorRequestFailed
+from objstore.cli.environment import value_of
 from objstore.cli.terminal import FAILED, USAGE, CommandError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime.process import control
@@ -21,6 +23,28 @@ SCHEMES = ("http://", "https://")
 
 def add_directory(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("directory", metavar="DIR", type=_directory, help="the cluster's directory")
+
+
+def add_optional_directory(parser: argparse.ArgumentParser) -> None:
+    """Adds a DIR that may come from OBJSTORE_CLUSTER instead. The command reads it with directory_or_default()."""
+    help_ = "the cluster's directory (default: $OBJSTORE_CLUSTER)"
+    parser.add_argument("directory", metavar="DIR", nargs="?", type=_directory, help=help_)
+
+
+def directory_or_default(arguments: argparse.Namespace, environ: Mapping[str, str]) -> ClusterDirectory:
+    """Returns DIR as directory_of() does, after filling it in from OBJSTORE_CLUSTER. Raises CommandError."""
+    if arguments.directory is None:
+        text = value_of(environ, "OBJSTORE_CLUSTER")
+        if not text:
+            where = "before --drives" if getattr(arguments, "drives", None) else "as an argument"
+            raise CommandError(
+                f"DIR is missing: name the cluster's directory {where}, or set OBJSTORE_CLUSTER", code=USAGE
+            )
+        try:
+            arguments.directory = _directory(text)
+        except argparse.ArgumentTypeError as error:
+            raise CommandError(f"OBJSTORE_CLUSTER={error}", code=USAGE) from None
+    return directory_of(arguments)
 
 
 def _directory(text: str) -> Path:

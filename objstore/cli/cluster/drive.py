@@ -20,7 +20,7 @@ example:
 
 NODE is the name (as in objstore status) or address of any node. A drive on a remote node is inspected by that node's
 agent. DRIVE is a directory below the node's `devices` directory. It is created if the node's drives are not mount
-points. The command shows its plan first.
+points. In a cluster that was created with up --drives, DRIVE and NEW can be any path. The command shows its plan first.
 Exit codes: 0 success; 1 refused or failed, and nothing was changed; 2 --yes is required; 78 no cluster in DIR.
 """
 

@@ -3,43 +3,42 @@
 from __future__ import annotations
 
 import argparse
+import re
+from dataclasses import replace
 from pathlib import Path
 
-from objstore.cli.cluster.arguments import add_directory, directory_of
+from objstore.cli.cluster import owner_key
+from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.setup import first_node
+from objstore.cluster.setup import console_file, first_node, linked_drives
 from objstore.cluster.setup.drive_weights import WEIGHT_MAX
 from objstore.cluster.setup.drives import DriveError, prepare_drives
 from objstore.cluster.setup.first_node import AGENT_PORT, FirstNode
-from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, initialise
+from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, check_plan, initialise
 from objstore.cluster.state.members import MembersError
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
 
 _DEFAULT = InitPlan()
+_DEV = {"nodes": 1, "replicas": 1, "part_power": 6, "proxy_workers": "1", "node_port": 0}
+_PORT_LAST = 65_535
 EXAMPLE = """\
 example:
   objstore init ~/cluster --nodes 6 --replicas 3 --policy gold:3 --policy silver:2
   objstore init /var/lib/objstore --zone z1 --drives /srv/node/d1 /srv/node/d2      create a node that others can join
 
-If DIR already contains a cluster, init reports this and changes nothing.
+If DIR already contains a cluster, init reports this and changes nothing. Every option can also be set as a variable,
+such as OBJSTORE_NODE_PORT for --node-port.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_directory(parser)
+    add_optional_directory(parser)
     add_plan_arguments(parser)
     node = parser.add_argument_group("first node of a multi-machine cluster (instead of all nodes on this machine)")
-    node.add_argument("--zone", default="", help="this node's failure domain, a word such as z1")
-    node.add_argument(
-        "--drives",
-        nargs="+",
-        type=Path,
-        metavar="PATH",
-        help="this node's drives: directories, preferably mount points",
-    )
+    node.add_argument("--zone", default="", help="this node's failure domain, a word such as z1; requires --drives")
     node.add_argument(
         "--ip", default="", help="address at which other nodes reach this one; required if it has several"
     )
@@ -57,6 +56,16 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     """Adds the options that describe a new cluster. They have no effect on an existing cluster."""
     plan = parser.add_argument_group("a new cluster")
     plan.add_argument(
+        "--dev", action="store_true", help="a small store for development and tests, with one copy of each object"
+    )
+    plan.add_argument(
+        "--drives",
+        nargs="+",
+        type=Path,
+        metavar="PATH",
+        help="store the data on these drives instead of in DIR, with one replica on each of up to three",
+    )
+    plan.add_argument(
         "--nodes", type=int, default=_DEFAULT.nodes, help="number of storage nodes (default: %(default)s)"
     )
     plan.add_argument(
@@ -67,15 +76,23 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     )
     plan.add_argument(
         "--bind",
+        type=_host,
         default="",
         metavar="IP",
         help=f"address of the proxy (default: {_DEFAULT.ip}, or the node's address with --zone)",
     )
     plan.add_argument(
         "--port",
-        type=int,
+        type=_port,
         default=_DEFAULT.port,
         help="port of the proxy, or 0 for any free port (default: %(default)s)",
+    )
+    plan.add_argument(
+        "--console-port",
+        type=_port,
+        default=0,
+        metavar="PORT",
+        help="port of the browser console (default: the first free one from 10 above the proxy's)",
     )
     plan.add_argument(
         "--proxy-workers",
@@ -89,7 +106,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         default=_DEFAULT.base_port,
         metavar="PORT",
-        help="first port of the storage servers (default: %(default)s)",
+        help="first port of the storage servers (default: %(default)s, or any free ports with --port 0 or --dev)",
     )
     plan.add_argument(
         "--policy",
@@ -110,31 +127,40 @@ def drive_weight(text: str) -> int:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    directory = directory_of(arguments)
+    directory = directory_or_default(arguments, terminal.environ)
     if directory.exists:
         terminal.say(f"{directory.root}: already contains a cluster; nothing was changed")
         return OK
-    if bool(arguments.zone) != bool(arguments.drives):
+    if arguments.zone and not arguments.drives:
         raise CommandError(
             "--zone and --drives must be used together: they create a node that others can join", code=USAGE
         )
     if arguments.weight is not None and not arguments.zone:
         raise CommandError(
-            "--weight requires --zone and --drives: in a single-machine cluster all drives have the same weight",
+            "--weight requires --zone and --drives: a single-machine cluster sets the weights itself",
             code=USAGE,
         )
+    pair = owner_key.chosen_pair(terminal.environ)
     if arguments.zone:
-        return _make_first_node(directory, arguments, terminal)
-    make(directory, arguments)
-    terminal.say(
-        f"{directory.root}: created a cluster of {arguments.nodes} nodes; start it with: objstore up {directory.root}"
-    )
+        _make_first_node(directory, arguments, terminal)
+    else:
+        make(directory, arguments)
+    owner_key.store(directory, pair, terminal.environ)
+    if arguments.console_port:
+        console_file.make(directory, Fs(), arguments.console_port)
+    if arguments.zone:
+        return OK
+    count, noun = (len(arguments.drives), "drive") if arguments.drives else (len(directory.node_names()), "node")
+    size = f"{count} {noun}{'' if count == 1 else 's'}"
+    terminal.say(f"{directory.root}: created a cluster of {size}; start it with: objstore up {directory.root}")
     if terminal.shows_secrets:
         terminal.say(f"show the first user's key with: objstore user key {directory.root} admin:admin")
     return OK
 
 
-def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    if arguments.dev:
+        raise CommandError("--dev creates a cluster on one machine, and cannot be combined with --zone", code=USAGE)
     ip = arguments.ip or _own_address()
     try:
         drives = prepare_drives(arguments.drives, Fs())
@@ -147,7 +173,6 @@ def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace,
     terminal.say("start it, then run join on the next machine (the token is valid for one use within an hour):")
     terminal.say(f"  objstore up {directory.root}")
     terminal.say(f"  objstore join {address} --token {token.text()} --zone z2 --drives PATH ...")
-    return OK
 
 
 def _own_address() -> str:
@@ -162,10 +187,28 @@ def _own_address() -> str:
 
 def make(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
     """Creates the cluster that the arguments describe. Raises CommandError."""
+    if arguments.drives and "nodes" in arguments.given and arguments.nodes != 1:
+        raise CommandError(
+            "--drives creates one node with these drives, and cannot be combined with --nodes", code=USAGE
+        )
+    plan = _plan(_with_implied(arguments), arguments.bind or _DEFAULT.ip)
     try:
-        initialise(directory, _plan(arguments, arguments.bind or _DEFAULT.ip), Fs())
-    except InitError as error:
+        check_plan(plan)
+        drives = linked_drives.prepare(arguments.drives, Fs()) if arguments.drives else ()
+        initialise(directory, replace(plan, drives=drives, has_rsync=not (drives or arguments.dev)), Fs())
+    except (InitError, DriveError) as error:
         raise CommandError(str(error)) from None
+
+
+def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
+    """Returns the arguments with the defaults that --port 0, --drives and --dev imply for other options."""
+    implied: dict[str, object] = {} if arguments.port else {"node_port": 0}
+    if arguments.drives:
+        implied |= {"nodes": 1, "replicas": min(_DEFAULT.replicas, len(arguments.drives))}
+    if arguments.dev:
+        implied |= _DEV
+    defaults = {option: value for option, value in implied.items() if option not in arguments.given}
+    return argparse.Namespace(**vars(arguments) | defaults)
 
 
 def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
@@ -182,6 +225,19 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
         base_port=arguments.node_port,
         policies=tuple(policies),
     )
+
+
+def _host(text: str) -> str:
+    host = text.strip().removeprefix("[").removesuffix("]")
+    if not re.fullmatch(r"[\w.:%-]{0,253}", host, re.ASCII) or host.count(":") == 1 or ".." in host:
+        raise argparse.ArgumentTypeError("expected an IP address such as 0.0.0.0, without a port; --port sets the port")
+    return host
+
+
+def _port(text: str) -> int:
+    if not re.fullmatch(r"\s*[0-9]{1,5}\s*", text) or int(text) > _PORT_LAST:
+        raise argparse.ArgumentTypeError(f"expected a port from 0 to {_PORT_LAST}")
+    return int(text)
 
 
 def _policy(text: str) -> tuple[str, float | None]:

@@ -19,6 +19,7 @@ from objstore.admin.remote.nodes import RemoteNodes
 from objstore.admin.rings import RingAdmin, UnknownNode
 from objstore.cli.cluster.arguments import existing_directory
 from objstore.cli.cluster.console_login import console_of
+from objstore.cli.cluster.drive_paths import with_linked_names
 from objstore.cli.cluster.plan_view import plan_lines
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.rebalance.coordinator import ForeignRing, VersionConflict
@@ -68,8 +69,9 @@ def change_of(request: ChangeRequest, arguments: argparse.Namespace, terminal: T
             yield RemoteChange(console, request)
             return
         rings = RingAdmin(existing_directory(arguments))
-        request = replace(request, drive=_name(request.drive, rings, request), by=_name(request.by, rings, request))
-        yield LocalChange(rings, drive_changes.resolve_change(rings, request), current_author(terminal.environ))
+        with with_linked_names(rings, request) as linked:
+            named = replace(linked, drive=_name(linked.drive, rings, linked), by=_name(linked.by, rings, linked))
+            yield LocalChange(rings, drive_changes.resolve_change(rings, named), current_author(terminal.environ))
 
 
 @contextmanager

@@ -6,19 +6,22 @@ import argparse
 import contextlib
 import logging
 import os
+import shlex
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init
-from objstore.cli.cluster.arguments import add_directory, directory_of
+from objstore.cli.cluster import init, initial_buckets, owner_key
+from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
+from objstore.cli.cluster.initial_buckets import BucketCreation, InitialBucket
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.rebalance.coordinator import RingCoordinator
-from objstore.cluster.setup import console_file
+from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
@@ -34,30 +37,44 @@ from objstore.runtime.telemetry import logs
 EXAMPLE = """\
 example:
   objstore up ~/cluster                                 four nodes, three replicas, http://127.0.0.1:8080
-  objstore up ~/cluster --nodes 1 --replicas 1 --port 8081 --detach
+  objstore up ~/cluster --dev --buckets photos,site:public --detach
+  objstore up ~/cluster --drives /mnt/a /mnt/b /mnt/c /mnt/d
 
 Existing data is never overwritten. If DIR already contains a cluster, up starts it with its data, users and keys, and
 ignores the options that describe a new cluster. SIGHUP reloads the configuration without dropping requests.
+
+Every option can also be set as a variable, such as OBJSTORE_PORT for --port. OBJSTORE_BIND, OBJSTORE_PORT and
+--console-port also change an existing cluster. OBJSTORE_ACCESS_KEY and OBJSTORE_SECRET_KEY (or their _FILE forms, or
+MINIO_ROOT_USER and MINIO_ROOT_PASSWORD) set the key of the cluster's owner.
 """
 _GRACE_S = 1.3
 _log = logging.getLogger("objstore.up")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_directory(parser)
+    add_optional_directory(parser)
     parser.add_argument("--detach", action="store_true", help="continue in the background once all servers are ready")
     parser.add_argument("--show-key", action="store_true", help="print the user's key even if this is not a terminal")
     parser.add_argument(
         "--no-daemons", action="store_true", help="run only the servers, without replication or other background repair"
     )
     parser.add_argument("--no-console", action="store_true", help="do not start the browser console")
+    parser.add_argument(
+        "--buckets",
+        type=initial_buckets.bucket_list,
+        default=(),
+        metavar="NAME[:public],...",
+        help="create these buckets if they are missing; anyone may read and list a public one",
+    )
     init.add_plan_arguments(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    directory = directory_of(arguments)
+    directory = directory_or_default(arguments, terminal.environ)
+    pair = owner_key.chosen_pair(terminal.environ)
     if not directory.exists:
         init.make(directory, arguments)
+        owner_key.store(directory, pair, terminal.environ, needs_owner=True)
     _check_writable(directory)
     if lock.is_held(directory.run):
         terminal.say(f"{directory.root}: already running; see: objstore status {directory.root}")
@@ -65,25 +82,33 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     with as_command_errors():
         RingCoordinator(directory.etc).repair()
     mark_earlier_removals(directory)
+    owner_key.store(directory, pair, terminal.environ)
+    initial_buckets.check_possible(directory, arguments.buckets)
+    _move_addresses(directory, arguments)
+    _check_drives(directory, arguments, terminal)
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if has_console:
-        _make_console(directory, terminal)
+        _make_console(directory, arguments.console_port, terminal)
     shows_key = arguments.show_key or terminal.shows_secrets
 
     def greet() -> None:
         for line in banner(
-            directory, terminal.environ, shows_key=shows_key, is_detached=arguments.detach, has_console=has_console
+            directory,
+            terminal.environ,
+            shows_key=shows_key,
+            is_detached=arguments.detach,
+            has_console=has_console,
+            buckets=arguments.buckets,
         ):
             terminal.say_if_open(line)
 
+    run_all = partial(supervise, directory, has_daemons=has_daemons, has_console=has_console, buckets=arguments.buckets)
     if not arguments.detach:
         hangup_stops = sys.stdin is not None and sys.stdin.isatty()
         outcome = _Foreground(terminal.say_if_open, greet)
-        return supervise(
-            directory, outcome, hangup_stops=hangup_stops, has_daemons=has_daemons, has_console=has_console
-        )
+        return run_all(outcome, hangup_stops=hangup_stops)
     code = detach.detach(
-        lambda reporter: supervise(directory, _Background(reporter), has_daemons=has_daemons, has_console=has_console),
+        lambda reporter: run_all(_Background(reporter)),
         terminal.report_problem,
         directory.log / "stderr.log",
     )
@@ -137,6 +162,7 @@ def supervise(
     hangup_stops: bool = False,
     has_daemons: bool = True,
     has_console: bool = True,
+    buckets: Sequence[InitialBucket] = (),
 ) -> int:
     """Runs all servers and daemons of a directory until they are stopped, and returns the exit code."""
     held = lock.take(directory.run)
@@ -144,6 +170,8 @@ def supervise(
         return outcome.failed([f"{directory.root}: another supervisor has just started here"])
     current.set_title("supervisor", "-", str(directory.root))
     logs.log_to_file(directory.log_file("supervisor", "-"))
+    creation = BucketCreation(directory, buckets)
+    creation.begin()
 
     def plan() -> list[Program]:
         servers, lines, notes = check_cluster_directory(directory)
@@ -159,7 +187,7 @@ def supervise(
             agent_program = agent.program(directory)
             # Without the daemons no data moves, so a next step would never become due.
             steps_program = steps.program(directory) if has_daemons else None
-            extra = [each for each in (rsync, agent_program, steps_program) if each is not None]
+            extra = [each for each in (rsync, agent_program, steps_program, creation.program()) if each is not None]
             return [*programs(servers, directory.log, directory.request_history), *background, *extra]
         except ConfigError as error:
             raise CannotStart([str(problem) for problem in error.problems]) from None
@@ -183,12 +211,34 @@ def supervise(
         os.close(held)
 
 
-def _make_console(directory: ClusterDirectory, terminal: Terminal) -> None:
+def _move_addresses(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
+    """Applies the addresses to an existing cluster. The flags --bind and --port alone describe only a new cluster."""
+    ip = arguments.bind if "bind" in arguments.in_environment else ""
+    port = arguments.port if "port" in arguments.in_environment else 0
+    try:
+        addresses.move(directory, Fs(), ip=ip, port=port, console_port=arguments.console_port)
+    except InitError as error:
+        raise CommandError(str(error)) from None
+    except OSError as error:
+        raise CommandError(f"{directory.etc}: cannot store the new address ({error.strerror})") from None
+
+
+def _check_drives(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    """Takes replaced drives into use, and reports those in --drives that an existing cluster does not have."""
+    linked_drives.adopt_replacements(directory)
+    known = linked_drives.links(directory).values()
+    for path in arguments.drives or ():
+        if known and linked_drives.data_directory(path) not in known:
+            command = shlex.join(["objstore", "drive", "add", str(directory.root), "n1", str(path.absolute())])
+            terminal.report_problem(f"{path} is not a drive of this cluster; add it with: {command}")
+
+
+def _make_console(directory: ClusterDirectory, port: int, terminal: Terminal) -> None:
     """Creates the console's configuration if it is missing, as in a cluster from an earlier release."""
     try:
         # Problems in other files are reported later, when the whole configuration is checked.
         with contextlib.suppress(ConfigError, MembersError):
-            console_file.make(directory, Fs())
+            console_file.make(directory, Fs(), port)
     except OSError as error:
         terminal.report_problem(
             f"{directory.console_conf}: cannot be written ({error.strerror}); the browser console is unavailable"

@@ -21,7 +21,8 @@ PENDING_COUNTED = 20_000
 def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
     """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
     if not path.is_dir():
-        return DriveSnapshot(node, path.name, f"missing: {os.path.normpath(path)} does not exist")
+        where = os.readlink(path) if os.path.islink(path) else os.path.normpath(path)
+        return DriveSnapshot(node, path.name, f"missing: {where} does not exist")
     if mount_check and not os.path.ismount(path):
         return DriveSnapshot(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
     try:

@@ -22,7 +22,7 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.messages import usage_of, usage_to_json
 from objstore.cluster.rebalance.plan import DriveUsage
 from objstore.cluster.rebalance.usage import measure_usage
-from objstore.cluster.setup import drive_weights
+from objstore.cluster.setup import drive_weights, linked_drives
 from objstore.cluster.setup.drives import DriveError, NodeDrives, check_data, check_unused
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.ring_manifest import RING_SUFFIX
@@ -104,7 +104,7 @@ class LocalDrives:
             raise DriveError(
                 f"{path}: nothing is mounted there; mount the drive first, or set mount_check = no in {server.ini.path}"
             )
-        if path.is_symlink():
+        if path.is_symlink() and path not in linked_drives.links(self.directory):
             raise DriveError(f"{path}: is a symbolic link, which rsync does not follow; mount the drive there")
         if not path.parent.is_dir() and self.directory.nodes not in path.parents:
             raise DriveError(f"{path.parent}: the directory does not exist; create it, or mount the drive at {path}")

@@ -18,8 +18,8 @@ _ABOVE_PROXY = 10
 _PORT_LAST = 65_535
 
 
-def make(directory: ClusterDirectory, fs: Fs) -> None:
-    """Writes a file for a console with the proxy's address and certificate, on a free port above the proxy's.
+def make(directory: ClusterDirectory, fs: Fs, port: int = 0) -> None:
+    """Writes a file for a console with the proxy's address and certificate, on `port` or a free one above the proxy's.
 
     Raises ConfigError or MembersError, and OSError if the file cannot be written.
     """
@@ -30,7 +30,7 @@ def make(directory: ClusterDirectory, fs: Fs) -> None:
     ip, proxy_port = proxy.address
     taken = _ports(directory, servers)
     ports = range(proxy_port + _ABOVE_PROXY, _PORT_LAST + 1)
-    port = next((port for port in ports if port not in taken and is_free((ip, port))), None) or free_port(ip)
+    port = port or next((each for each in ports if each not in taken and is_free((ip, each))), 0) or free_port(ip)
     text = ini_templates.console_conf(ip, port, proxy.settings.cert_file, proxy.settings.key_file)
     fs.replace_file(str(directory.console_conf), text.encode())
 

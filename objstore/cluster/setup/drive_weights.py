@@ -31,8 +31,13 @@ def weights_of(paths: Sequence[Path], weight: int | None, *, is_by_size: bool = 
 
 def by_size(paths: Sequence[Path]) -> dict[str, int]:
     """Returns weights by drive name. Drives on the same file system divide its size among them. Raises OSError."""
+    return {path.name: weight for path, weight in zip(paths, in_order(paths), strict=True)}
+
+
+def in_order(paths: Sequence[Path]) -> list[int]:
+    """Returns the same weights as by_size(), in the order of the paths."""
     sharing = Counter(os.stat(path).st_dev for path in paths)
-    return {path.name: _weight(_size(path) // sharing[os.stat(path).st_dev]) for path in paths}
+    return [_weight(_size(path) // sharing[os.stat(path).st_dev]) for path in paths]
 
 
 def dedicated_drive_weight(path: Path) -> int | None:

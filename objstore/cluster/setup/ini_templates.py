@@ -146,7 +146,8 @@ def server_conf(
 ) -> str:
     """Returns the text of a storage server's file.
 
-    rsync: The base URL of the rsync modules, rsync://HOST:PORT (cluster/local/rsyncd.py).
+    rsync: The base URL of the rsync modules, rsync://HOST:PORT (cluster/local/rsyncd.py), or "" to replicate without
+    rsync.
     devices: The parent directory of the node's drives. "" selects the one inside the cluster directory.
     """
     assert kind in STORAGE_KINDS
@@ -176,6 +177,9 @@ def _daemons(kind: str, rsync: str, *, is_shared: bool) -> str:
         if settings is None or name.partition("-")[0] != kind:
             continue
         overrides = {**settings.OF_NEW_CLUSTER, **(settings.OF_ONE_MACHINE if is_shared else {})}
+        if not rsync and "rsync_module" in overrides:
+            del overrides["rsync_module"]
+            overrides |= {"sync_method": "ssync"} if kind == "object" else {"rsync_module": ""}
         if overrides:
             values = {key: value.format(rsync=rsync, kind=kind) for key, value in overrides.items()}
             text += f"\n[{name}]\n{_lines(values)}\n"
@@ -184,7 +188,7 @@ def _daemons(kind: str, rsync: str, *, is_shared: bool) -> str:
 
 def _lines(settings: Mapping[str, str]) -> str:
     """Formats settings as ini lines. The continuation lines of a value are indented."""
-    return "\n".join(f"{key} = {value}".replace("\n", "\n    ") for key, value in settings.items())
+    return "\n".join(f"{key} = {value}".replace("\n", "\n    ").rstrip() for key, value in settings.items())
 
 
 def _pointer(kind: str) -> str:

@@ -12,11 +12,11 @@ import os
 import secrets
 import shutil
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from objstore.cluster.directory import DEVICE, STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.setup import ini_templates, new_rings
+from objstore.cluster.setup import drive_weights, ini_templates, new_rings, port_blocks
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
 from objstore.config.cluster import load_cluster
@@ -27,8 +27,12 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free, listen
 
 STORAGE_IP = "127.0.0.1"
+LINKED_DATA = "objstore-data"
+"""The directory that holds the data on a linked drive (linked_drives.py)."""
 _PORT_STEP = 10
-_PORT_LAST = 60000
+_BLOCK_MIN = 11
+"""The smallest block that includes the console's port, which is 10 above the proxy's (console_file.py)."""
+_PORT_LAST = 65_535
 _SECRET_BYTES = 24
 _KEY_BYTES = 18
 
@@ -50,7 +54,10 @@ class InitPlan:
     """The options for a new cluster.
 
     port: The proxy's port. 0 selects a free port, which is then written to the proxy's file.
-    base_port: The port at which the search for the nodes' ports begins.
+    base_port: The port at which the search for the nodes' ports begins. 0 selects ports that no other new cluster
+    gets (port_blocks.py).
+    drives: The name and the data directory of each drive of the only node. If it is empty, the data is stored in DIR.
+    has_rsync: Whether the replicators use rsync, which requires a daemon.
     """
 
     nodes: int = 4
@@ -61,6 +68,8 @@ class InitPlan:
     proxy_workers: str = "2"
     base_port: int = 6200
     policies: tuple[PolicyPlan, ...] = ()
+    drives: tuple[tuple[str, Path], ...] = ()
+    has_rsync: bool = True
 
     @property
     def all_policies(self) -> tuple[PolicyPlan, ...]:
@@ -77,15 +86,17 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
     shutil.rmtree(draft, ignore_errors=True)
     draft.mkdir(mode=0o700)
     try:
-        nodes = list(_nodes(plan))
+        step = _PORT_STEP if plan.base_port else len(STORAGE_KINDS)
+        plan = plan if plan.base_port else _with_port_block(plan)
+        nodes = list(_nodes(plan, step))
         write_shared(draft, plan, admin)
         check_written(draft)
-        rsync_port = _rsync_port(plan, nodes)
+        rsync = f"rsync://{STORAGE_IP}:{_rsync_port(nodes, step)}" if plan.has_rsync else ""
         for node in nodes:
-            _write_node(draft, node, rsync_port)
+            _write_node(draft, node, rsync)
         write_rings(draft, plan, nodes)
         for node in nodes:
-            fs.make_directories(str(directory.nodes / node.name / DEVICE))
+            _make_drives(directory.nodes / node.name, plan, fs)
         draft.chmod(0o755)
         fs.rename_durable(str(draft), str(directory.etc))
     finally:
@@ -129,22 +140,53 @@ def check_plan(plan: InitPlan) -> None:
             raise InitError(f"replicas {policy.replicas:g} of policy {policy.name!r}: expected 1 to 100")
     if not 0 < plan.part_power <= 24:
         raise InitError(f"--part-power {plan.part_power}: expected 1 to 24")
+    for option, port in (("--port", plan.port), ("--node-port", plan.base_port)):
+        if not 0 <= port <= _PORT_LAST - (len(STORAGE_KINDS) if option == "--node-port" else 0):
+            raise InitError(f"{option} {port}: expected a port number, or 0 for any free port")
     if plan.port and not is_free((plan.ip, plan.port)):
         raise InitError(
             f"--port {plan.port}: {format_address((plan.ip, plan.port))} is in use or is not a local address"
         )
 
 
-def _nodes(plan: InitPlan) -> Iterator[NewNode]:
+def _with_port_block(plan: InitPlan) -> InitPlan:
+    """Returns the plan with ports from one block: the proxy's, those of the nodes, rsync's and the console's."""
+    if not is_free((plan.ip, 0)):
+        raise InitError(f"--bind {plan.ip}: is not an address of this machine")
+    count = max(_BLOCK_MIN, len(STORAGE_KINDS) * plan.nodes + 3)
+    first = port_blocks.take_block(count, {STORAGE_IP, plan.ip})
+    if first is None:
+        raise InitError(f"no {count} consecutive ports are free from {port_blocks.FIRST} on; use --node-port")
+    return replace(plan, port=plan.port or first, base_port=first + 1)
+
+
+def _nodes(plan: InitPlan, step: int) -> Iterator[NewNode]:
     """Yields the nodes, each with a range of ports that is currently free."""
     port = plan.base_port
+    sizes = drive_weights.in_order([data for _, data in plan.drives])
+    weights = {name: float(size) for (name, _), size in zip(plan.drives, sizes, strict=True)}
     for number in range(1, plan.nodes + 1):
-        while not all(is_free((STORAGE_IP, port + offset)) for offset in range(len(STORAGE_KINDS))):
-            port += _PORT_STEP
-            if port > _PORT_LAST:
-                raise InitError(f"no free ports for {plan.nodes} nodes on {STORAGE_IP}, starting at {plan.base_port}")
-        yield NewNode(f"n{number}", number, STORAGE_IP, port, (DEVICE,))
-        port += _PORT_STEP
+        port = _first_free(port, step, len(STORAGE_KINDS))
+        yield NewNode(f"n{number}", number, STORAGE_IP, port, tuple(weights) or (DEVICE,), weights)
+        port += step
+
+
+def _first_free(start: int, step: int, count: int) -> int:
+    for port in range(start, _PORT_LAST - count + 2, step):
+        if all(is_free((STORAGE_IP, port + offset)) for offset in range(count)):
+            return port
+    raise InitError(f"no free ports on {STORAGE_IP}, starting at {start}; use fewer nodes or a lower --node-port")
+
+
+def _make_drives(devices: Path, plan: InitPlan, fs: Fs) -> None:
+    fs.make_directories(str(devices if plan.drives else devices / DEVICE))
+    for name, data in plan.drives:
+        link = devices / name
+        if link.is_symlink():  # An interrupted run has left it.
+            link.unlink()
+        link.symlink_to(data)
+    if plan.drives:
+        fs.sync_directory(str(devices))
 
 
 def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
@@ -181,20 +223,15 @@ def _what(problem: ConfigProblem) -> str:
     return f"{value}expected {problem.expected}" + (f" ({problem.hint})" if problem.hint else "")
 
 
-def _rsync_port(plan: InitPlan, nodes: list[NewNode]) -> int:
+def _rsync_port(nodes: list[NewNode], step: int) -> int:
     """Returns the first free port after the nodes' ports, for the rsync daemon that all nodes share."""
-    port = max([node.first_port for node in nodes], default=plan.base_port) + _PORT_STEP
-    while not is_free((STORAGE_IP, port)):
-        port += _PORT_STEP
-        if port > _PORT_LAST:
-            raise InitError(f"no free port for rsync on {STORAGE_IP}, starting at {plan.base_port}")
-    return port
+    return _first_free(nodes[-1].first_port + step, step, 1)
 
 
-def _write_node(etc: Path, node: NewNode, rsync_port: int) -> None:
+def _write_node(etc: Path, node: NewNode, rsync: str) -> None:
     (etc / node.name).mkdir()
     for kind in STORAGE_KINDS:
-        text = ini_templates.server_conf(kind, node.name, node.ip, node.port(kind), f"rsync://{node.ip}:{rsync_port}")
+        text = ini_templates.server_conf(kind, node.name, node.ip, node.port(kind), rsync)
         write_new(etc / node.name / f"{kind}-server.conf", text, 0o644)
 
 

@@ -336,8 +336,11 @@ class Supervisor:
 
     def _ended(self, child: _Child, code: int) -> None:
         pid, child.pid, child.kill_at = child.pid, 0, float("inf")
+        is_done = child.program.runs_once and code == 0
+        if is_done and child.ready_fd >= 0:
+            self._read_from(child)
         self._forget_ready_fd(child)
-        if child.state == "draining" or child.is_replaced or self._is_stopping:
+        if is_done or child.state == "draining" or child.is_replaced or self._is_stopping:
             self._children.remove(child)
             return
         if child.state == "held":

@@ -31,6 +31,7 @@ class Program:
     addresses: The addresses that the child listens on.
     origin: The setting that the addresses came from, for error messages.
     backlog: The number of connections that may wait to be accepted on each address.
+    runs_once: The program is a task, which is not restarted after it has succeeded.
     """
 
     role: str
@@ -41,6 +42,7 @@ class Program:
     addresses: tuple[Address, ...] = ()
     origin: str = ""
     backlog: int = BACKLOG
+    runs_once: bool = False
 
     @property
     def name(self) -> tuple[str, str, int]:

@@ -26,6 +26,8 @@ ALGORITHM = "AWS4-HMAC-SHA256"
 _PREFIX = "HTTP_X_AMZ_"
 _EXPIRES_MAX_S = 7 * 86400
 _is_number = re.compile(r"0*([0-9]{1,9})").fullmatch
+_SPACED_CREDENTIAL = re.compile(r"\s*+(Credential)=(.*/aws4_request)\s*+")
+"""An access key that the operator chose may contain spaces."""
 _PARAMETER = re.compile(r"\s*+([A-Za-z]++)\s*+=\s*+(\S*+)\s*+")
 _STAMP = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 _FREE_HEADERS = frozenset({"HTTP_X_AMZ_CONTENT_SHA256"})
@@ -74,7 +76,7 @@ def _credential_and_headers(text: str) -> tuple[str, str]:
     """
     parameters = {}
     for item in text.removeprefix(ALGORITHM).split(","):
-        match = _PARAMETER.fullmatch(item)
+        match = _PARAMETER.fullmatch(item) or _SPACED_CREDENTIAL.fullmatch(item)
         if match is not None:
             parameters[match[1]] = match[2]
         elif item.strip():

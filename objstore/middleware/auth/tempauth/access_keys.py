@@ -9,6 +9,11 @@ Additional pairs are options of the section:
 
 Names are percent-encoded. A line is written once and may be revoked once, but is never otherwise changed or removed.
 Nodes can therefore exchange their lines in any order, and a node that missed a revocation cannot undo it.
+
+One further pair may have an id and a secret that the operator chose. Its line is replaced when the choice changes, and
+all three words are percent-encoded:
+
+    owner_key = <account:user> <id> <secret>
 """
 
 from __future__ import annotations
@@ -28,6 +33,11 @@ from objstore.middleware.auth.tempauth.tokens import derived_key
 from objstore.middleware.auth.tempauth.users import User
 
 KEY_LINE = "access_key_"
+CHOSEN_LINE = "owner_key"
+_CHOSEN_ID_MIN, _CHOSEN_SECRET_MIN = 3, 8
+"""The minimum lengths in bytes, which are those of MinIO."""
+_CHOSEN_MAX = 1024
+_EXPECTED_CHOSEN = "<account:user> <id> <secret>, each percent-encoded"
 _EXPECTED = "<account:user> <secret> [until=2027-01-31T00:00:00Z] [name=…], or <account:user> revoked"
 _REVOKED = "revoked"
 _ID = re.compile(r"[A-Za-z0-9]{3,128}")
@@ -45,6 +55,7 @@ class KeyPair:
     identity: The owner, as account:user.
     secret: Empty if the pair was revoked.
     until_s: The expiry in Unix seconds, or None if the pair never expires.
+    is_chosen: True for the pair that the operator chose.
     """
 
     id: str
@@ -52,14 +63,17 @@ class KeyPair:
     secret: str = field(repr=False)
     until_s: int | None = None
     name: str = ""
+    is_chosen: bool = False
 
     @property
     def option(self) -> str:
-        return KEY_LINE + self.id
+        return CHOSEN_LINE if self.is_chosen else KEY_LINE + self.id
 
     @property
     def value(self) -> str:
         """The value of the pair's line in the ini file."""
+        if self.is_chosen:
+            return " ".join(quote(word, safe=":@") for word in (self.identity, self.id, self.secret))
         words = [quote(self.identity, safe=":@"), self.secret or _REVOKED]
         if self.until_s is not None:
             words.append(f"until={self.until}")
@@ -85,6 +99,8 @@ class KeyPair:
     @classmethod
     def parse(cls, option: str, value: str) -> KeyPair:
         """Parses a line of the ini file. Raises ValueError, whose message never includes the value."""
+        if option == CHOSEN_LINE:
+            return _parse_chosen(value)
         key_id = option.removeprefix(KEY_LINE)
         if _ID.fullmatch(key_id) is None:
             raise ValueError("the id must have 3 to 128 letters and digits")
@@ -106,12 +122,48 @@ class KeyPair:
         return pair
 
     @classmethod
+    def chosen(cls, key_id: str, identity: str, secret: str) -> KeyPair:
+        """Returns the pair with an id and a secret of the operator's choice."""
+        return cls(key_id, identity, secret, name="chosen at start", is_chosen=True)
+
+    @classmethod
     def make(cls, identity: str, until_s: int | None, name: str) -> KeyPair:
         """Creates a random pair. Raises ValueError if the name is too long or not printable."""
         if len(name) > _NAME_MAX or not (name.isprintable() or not name):
             raise ValueError(f"the name must have at most {_NAME_MAX} characters, all printable")
         id_, secret = (secrets.token_bytes(size) for size in (_ID_BYTES, _SECRET_BYTES))
         return cls(_id_of(id_), identity, _secret_of(secret), until_s, name)
+
+
+def chosen_id_problem(key_id: str) -> str:
+    """Returns the rule that a chosen id breaks, as the predicate of a sentence, or ""."""
+    if "," in key_id:
+        return "must not contain a comma, which separates the fields of an S3 signature"
+    return _chosen_problem(key_id, _CHOSEN_ID_MIN)
+
+
+def chosen_secret_problem(secret: str) -> str:
+    """Returns the rule that a chosen secret breaks, as the predicate of a sentence, or ""."""
+    return _chosen_problem(secret, _CHOSEN_SECRET_MIN)
+
+
+def _chosen_problem(text: str, bytes_min: int) -> str:
+    if re.search(r"[\x00-\x08\x0a-\x1f\x7f\ud800-\udfff]", text):
+        return "must be one line of UTF-8 text without control characters"
+    if not bytes_min <= len(text.encode()) <= _CHOSEN_MAX:
+        return f"must have {bytes_min} to {_CHOSEN_MAX} characters"
+    return ""
+
+
+def _parse_chosen(value: str) -> KeyPair:
+    words = [unquote(word) for word in value.split()]
+    if len(words) != 3 or ":" not in words[0]:
+        raise ValueError("the line must have three words, of which the first is account:user")
+    identity, key_id, secret = words
+    for what, problem in (("id", chosen_id_problem(key_id)), ("secret", chosen_secret_problem(secret))):
+        if problem:
+            raise ValueError(f"the {what} {problem}")
+    return KeyPair.chosen(key_id, identity, secret)
 
 
 def _seconds(text: str) -> int:
@@ -126,12 +178,13 @@ def parse_pairs(options: Mapping[str, str]) -> tuple[dict[str, KeyPair], list[Se
     found: dict[str, KeyPair] = {}
     problems: list[SettingProblem] = []
     for option, value in options.items():
-        if option.startswith(KEY_LINE):
+        if option.startswith((KEY_LINE, CHOSEN_LINE)):
             try:
                 pair = KeyPair.parse(option, value)
             except ValueError as error:
                 # The value contains a secret, so it is never shown.
-                problems.append(SettingProblem(option, "***", _EXPECTED, str(error)))
+                expected = _EXPECTED_CHOSEN if option == CHOSEN_LINE else _EXPECTED
+                problems.append(SettingProblem(option, "***", expected, str(error)))
             else:
                 found[pair.id] = pair
     return found, problems

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from objstore.config.settings import SettingProblem, Settings, SettingType, boolean, choice, number, setting, text
-from objstore.middleware.auth.tempauth.access_keys import KEY_LINE, KeyPair, parse_pairs
+from objstore.middleware.auth.tempauth.access_keys import CHOSEN_LINE, KEY_LINE, KeyPair, parse_pairs
 from objstore.middleware.auth.tempauth.tokens import fernet_key
 from objstore.middleware.auth.tempauth.users import PREFIXES, User, parse_users
 
@@ -38,10 +38,10 @@ _keys = SettingType(_fernet_keys, "Fernet keys (32 bytes in base64url) separated
 @dataclass(frozen=True)
 class TempauthSettings(Settings):
     """Define each user as user_<account>_<user> = <key> [group ...] [storage_url], or with user64_ and both names in
-    base64. S3 access keys are access_key_<ID> lines, which `objstore user` writes. To require a group for a single
-    prefix, set <PREFIX>_require_group = <group>."""
+    base64. S3 access keys are access_key_<ID> lines, which `objstore user` writes, and the owner_key line, which
+    `objstore up` writes. To require a group for a single prefix, set <PREFIX>_require_group = <group>."""
 
-    WILDCARDS: ClassVar[tuple[str, ...]] = (*PREFIXES, KEY_PREFIX, KEY_LINE)
+    WILDCARDS: ClassVar[tuple[str, ...]] = (*PREFIXES, KEY_PREFIX, KEY_LINE, CHOSEN_LINE)
 
     reseller_prefix: tuple[str, ...] = setting(
         "AUTH",

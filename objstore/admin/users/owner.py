@@ -1,0 +1,59 @@
+"""The cluster's owner: one user who has the buckets of the first account and also administers the cluster.
+
+`objstore up` creates this user with a new single-machine cluster, and whenever it is given an access key of the
+operator's choice. That key is the owner_key line of the proxy's file (middleware/auth/tempauth/access_keys.py).
+
+Nothing is sent to other nodes. Each node is started with the same access key and derives the same lines from it.
+"""
+
+from __future__ import annotations
+
+import hmac
+
+from objstore.admin import journal
+from objstore.admin.users.access_key_file import AccessKeyFile
+from objstore.admin.users.operations import new_key
+from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
+from objstore.cluster.directory import ClusterDirectory
+from objstore.config.cluster import load_cluster
+from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
+from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
+from objstore.middleware.auth.tempauth.users import ADMIN
+from objstore.runtime.disk.fs import Fs
+
+_ACCOUNT, _NAME = "admin", "owner"
+OWNER = f"{_ACCOUNT}:{_NAME}"
+_GROUPS = (ADMIN, RESELLER_ADMIN)
+_KEY_DIGITS = 32
+
+
+def add_owner(directory: ClusterDirectory) -> None:
+    """Adds the owner to a new cluster, with a random key. Raises as set_owner_key() does."""
+    with locked(directory):
+        UserFile.open(directory.proxy_conf, Fs()).add(NewUser(_ACCOUNT, _NAME, new_key(), _GROUPS))
+
+
+def set_owner_key(directory: ClusterDirectory, pair: KeyPair, author: str) -> None:
+    """Makes `pair` the owner's access key, and creates the owner if necessary. The same pair changes nothing.
+
+    A different pair also replaces the user's own key, which ends the tokens that were obtained with the previous pair.
+    Raises UserError, ConfigError, LockTimeout or OSError.
+    """
+    with locked(directory):
+        keys = AccessKeyFile.open(directory, Fs())
+        if pair in keys.lines() and keys.has_user(OWNER):
+            return
+        other = next((each for each in keys.pairs() if each.id == pair.id and not each.is_chosen), None)
+        if other is not None:
+            raise UserError(f"the access key {pair.id} already belongs to {other.identity}; choose another")
+        user = NewUser(_ACCOUNT, _NAME, _derived_key(directory, pair), _GROUPS)
+        # The pair is written last, so that the next start repeats both steps after a crash between them.
+        UserFile.open(directory.proxy_conf, Fs()).put(user)
+        AccessKeyFile.open(directory, Fs()).put(pair)
+    journal.note(directory, author, "up", f"OBJSTORE_ACCESS_KEY={pair.id}")
+
+
+def _derived_key(directory: ClusterDirectory, pair: KeyPair) -> str:
+    """Returns the owner's key for the Swift API. It must be the same on all nodes, because tokens are bound to it."""
+    text = f"objstore key of the owner\0{pair.id}\0{pair.secret}"
+    return hmac.digest(cluster_key(load_cluster(directory.etc).secrets), text.encode(), "sha256").hex()[:_KEY_DIGITS]

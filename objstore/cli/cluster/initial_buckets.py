@@ -1,0 +1,170 @@
+"""The --buckets option of `objstore up`, and the process that creates those buckets through the local proxy.
+
+The process is one of the supervisor's programs, so the cluster is reported ready only when the buckets exist. If too
+few servers respond for a while, the start completes anyway, and the process keeps trying. Until it succeeds, the file
+DIR/run/buckets.pending exists, and the proxy's readiness check fails.
+"""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import re
+import signal
+import time
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import dataclass
+
+from objstore.authz.swift_acl import LISTINGS, REFERRER
+from objstore.cli.cluster.credentials import main_user
+from objstore.cli.endpoint import endpoint
+from objstore.cli.terminal import CommandError
+from objstore.client.account import Account
+from objstore.client.connections import TlsTrust
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.login import PasswordV1
+from objstore.client.session import Session
+from objstore.cluster.agent.client import is_multi_node
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.servers import PROXY_NODE, scan_server
+from objstore.core.bucket_naming import HEADER as NAMING_HEADER
+from objstore.core.bucket_naming import Naming
+from objstore.http.status import HTTPStatus
+from objstore.runtime.process.supervisor import CannotStart
+from objstore.runtime.process.worker import Program, Worker
+from objstore.s3.protocol.target import is_bucket_name, is_reserved
+
+ROLE = "buckets"
+_BUCKETS_MAX = 1000
+_ACCESS = {"": None, "public": True, "private": False}
+_PUBLIC = (f"{REFERRER}*", LISTINGS)
+_WAIT_S = 60.0
+_WAIT_FOR_PEERS_S = 5.0
+"""A node waits only briefly, because the other nodes may be started after its own command has returned."""
+_PAUSE_FIRST_S, _PAUSE_MAX_S = 0.1, 2.0
+_PERMANENT = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN})
+_log = logging.getLogger("objstore.buckets")
+
+
+@dataclass(frozen=True, slots=True)
+class InitialBucket:
+    """A bucket that must exist. If is_public is None, a new bucket is private and an existing one is left as it is."""
+
+    name: str
+    is_public: bool | None = None
+
+
+def bucket_list(text: str) -> tuple[InitialBucket, ...]:
+    """Parses NAME[:public|:private],… as an argparse type."""
+    found: dict[str, InitialBucket] = {}
+    for item in filter(None, re.split(r"[,\s]+", text)):
+        name, _, access = item.partition(":")
+        if not is_bucket_name(name):
+            raise argparse.ArgumentTypeError(
+                f"{name!r:.80} is not a valid bucket name; use 3 to 63 lower-case letters, digits, hyphens and dots"
+            )
+        if is_reserved(name):
+            raise argparse.ArgumentTypeError(f"the bucket name {name!r} is reserved; choose another")
+        if access.lower() not in _ACCESS:
+            raise argparse.ArgumentTypeError(f"{item!r:.80}: expected {name}, {name}:public or {name}:private")
+        bucket = InitialBucket(name, _ACCESS[access.lower()])
+        if found.setdefault(name, bucket) != bucket:
+            raise argparse.ArgumentTypeError(f"{name} is listed twice, with different access")
+        if len(found) > _BUCKETS_MAX:
+            raise argparse.ArgumentTypeError(f"expected at most {_BUCKETS_MAX} buckets")
+    return tuple(found.values())
+
+
+def check_possible(directory: ClusterDirectory, buckets: Sequence[InitialBucket]) -> None:
+    """Raises CommandError if this node has no proxy or no user with which to create the buckets."""
+    if buckets and not (directory.has_proxy and main_user(directory)):
+        raise CommandError(f"--buckets requires a proxy with a built-in user, and {directory.root} has none")
+
+
+class BucketCreation:
+    """The creation of buckets during one run of the supervisor."""
+
+    def __init__(self, directory: ClusterDirectory, buckets: Sequence[InitialBucket]) -> None:
+        self._directory = directory
+        self._buckets = buckets
+        self._wait_s = 0.0
+
+    def begin(self) -> None:
+        """Records whether buckets are pending. The caller must hold the supervisor's lock."""
+        if self._buckets:
+            self._directory.buckets_pending.touch()
+            self._wait_s = _WAIT_FOR_PEERS_S if is_multi_node(self._directory) else _WAIT_S
+        else:
+            self._directory.buckets_pending.unlink(missing_ok=True)
+
+    def program(self) -> Program | None:
+        """Returns the Program, or None once the buckets exist. Only the first start waits for it, not a reload."""
+        if not self._directory.buckets_pending.exists():
+            return None
+        wait_s, self._wait_s = self._wait_s, 0.0
+        return Program(ROLE, PROXY_NODE, lambda worker: self._run(worker, wait_s), runs_once=True)
+
+    def _run(self, worker: Worker, wait_s: float) -> None:
+        # Every request is idempotent, so the process may end at any moment.
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        deadline, pause_s, last_logged = time.monotonic() + wait_s, _PAUSE_FIRST_S, ""
+        left = list(self._buckets)
+        if not wait_s:
+            worker.ready()
+        while problem := self._attempt(left):
+            if problem != last_logged:
+                _log.warning("cannot create the bucket %s yet, and will retry: %s", left[0].name, problem)
+                last_logged = problem
+            if time.monotonic() >= deadline:
+                worker.ready()
+            time.sleep(pause_s)
+            pause_s = min(2 * pause_s, _PAUSE_MAX_S)
+        self._directory.buckets_pending.unlink(missing_ok=True)
+        _log.info("buckets exist count=%d", len(self._buckets))
+        worker.ready()
+
+    def _attempt(self, left: list[InitialBucket]) -> str:
+        """Creates buckets and removes them from `left`. Returns a temporary problem, or "". Raises CannotStart."""
+        try:
+            with closing(self._session()) as session:
+                while left:
+                    _ensure(Account(session), left[0])
+                    del left[0]
+        except ClientError as error:
+            if isinstance(error, RequestRefused) and error.status in _PERMANENT:
+                raise CannotStart([f"--buckets: cannot create {left[0].name}: {error}"]) from None
+            return str(error)
+        return ""
+
+    def _session(self) -> Session:
+        user = main_user(self._directory)
+        if user is None:
+            raise CannotStart([f"--buckets: {self._directory.proxy_conf} has no user"])
+        url = endpoint(scan_server(self._directory.proxy_conf, "proxy-server", PROXY_NODE))
+        # The supervisor owns the socket at this local address, which the certificate need not name.
+        return Session(PasswordV1(f"{url}/auth/v1.0", user.identity, user.key), TlsTrust(is_insecure=True), retries=0)
+
+
+def _ensure(account: Account, bucket: InitialBucket) -> None:
+    """Creates a bucket or corrects its public access. Raises ClientError or CannotStart."""
+    path = f"/{bucket.name}"
+    headers = account.head(path)
+    if headers is None:
+        account.put(path)
+    if bucket.is_public is None:
+        return
+    before = [entry for entry in (headers or {}).get("x-container-read", "").split(",") if entry]
+    after = (
+        list(dict.fromkeys([*before, *_PUBLIC]))
+        if bucket.is_public
+        else [entry for entry in before if entry not in _PUBLIC]
+    )
+    # A public ACL is sent even if it is unchanged, because an earlier attempt may have failed to claim the S3 name.
+    if after == before and not bucket.is_public:
+        return
+    naming = account.post(path, {"X-Container-Read": ",".join(after)}).headers.get(NAMING_HEADER)
+    if naming == Naming.UNAVAILABLE.value:
+        raise ClientError(f"too few servers responded to claim the name {bucket.name}")
+    if naming == Naming.TAKEN.value and bucket.is_public:
+        raise CannotStart([f"--buckets: another account has a bucket named {bucket.name}; choose another name"])

@@ -1,0 +1,58 @@
+"""The owner's access key and secret key, which `objstore up` and `objstore init` take from the environment."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.admin.journal import current_author
+from objstore.admin.users.owner import OWNER, add_owner, set_owner_key
+from objstore.admin.users.user_file import UserError
+from objstore.cli.environment import secret
+from objstore.cli.terminal import CommandError
+from objstore.cluster.directory import ClusterDirectory
+from objstore.core.errors import LockTimeout
+from objstore.middleware.auth.tempauth.access_keys import KeyPair, chosen_id_problem, chosen_secret_problem
+
+VARIABLES = (
+    ("OBJSTORE_ACCESS_KEY", "OBJSTORE_SECRET_KEY"),
+    ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"),
+    ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"),
+)
+"""The names of the access key and the secret key. The first pair of which one is set applies."""
+
+
+def chosen_pair(environ: Mapping[str, str]) -> KeyPair | None:
+    """Returns the pair that the environment specifies, if any. Raises CommandError."""
+    for id_name, secret_name in VARIABLES:
+        # MinIO also ignores white space around the values.
+        key_id, key = ((secret(environ, name) or "").strip() for name in (id_name, secret_name))
+        if not key_id and not key:
+            continue
+        if not key_id or not key:
+            given, missing = (id_name, secret_name) if key_id else (secret_name, id_name)
+            raise CommandError(f"{given} is set, but {missing} is not; set both")
+        for name, problem in ((id_name, chosen_id_problem(key_id)), (secret_name, chosen_secret_problem(key))):
+            if problem:
+                raise CommandError(f"{name} {problem}")
+        return KeyPair.chosen(key_id, OWNER, key)
+    return None
+
+
+def store(
+    directory: ClusterDirectory, pair: KeyPair | None, environ: Mapping[str, str], *, needs_owner: bool = False
+) -> None:
+    """Stores the result of chosen_pair(). Raises CommandError or ConfigError.
+
+    needs_owner: Create the owner even without a pair, as for a cluster that `up` has just created.
+    """
+    if not directory.has_proxy:
+        return
+    try:
+        if pair is not None:
+            set_owner_key(directory, pair, current_author(environ))
+        elif needs_owner:
+            add_owner(directory)
+    except (UserError, LockTimeout) as error:
+        raise CommandError(f"cannot set the owner's key: {error}") from None
+    except OSError as error:
+        raise CommandError(f"{directory.proxy_conf}: cannot store the owner's key ({error.strerror})") from None
