@@ -25,6 +25,27 @@ _SERVER_STOP_S = 60
 _DAEMON_STOP_S = 10
 _HEAD = "# Generated (python -m objstore.config.units etc/systemd). Put changes in a drop-in (systemctl edit).\n"
 
+_HARDENING = """\
+PrivateDevices=yes
+ProtectClock=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+ProtectControlGroups=yes
+{capabilities}NoNewPrivileges=yes
+RestrictSUIDSGID=yes
+RestrictNamespaces=yes
+RestrictRealtime=yes
+LockPersonality=yes
+# A process needs AF_NETLINK to find the local addresses, which identify its drives in the rings.
+RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
+SystemCallArchitectures=native
+SystemCallFilter=@system-service
+SystemCallErrorNumber=EPERM
+# MemoryDenyWriteExecute is not set, because libffi needs writable and executable memory for its closures.
+"""
+
 _SERVICE = """\
 [Unit]
 Description=objstore {name}
@@ -53,26 +74,7 @@ LimitNOFILE=1048576
 ProtectSystem=strict
 ProtectHome=yes
 PrivateTmp=yes
-PrivateDevices=yes
-ProtectClock=yes
-ProtectHostname=yes
-ProtectKernelLogs=yes
-ProtectKernelModules=yes
-ProtectKernelTunables=yes
-ProtectControlGroups=yes
-CapabilityBoundingSet=
-NoNewPrivileges=yes
-RestrictSUIDSGID=yes
-RestrictNamespaces=yes
-RestrictRealtime=yes
-LockPersonality=yes
-# A process needs AF_NETLINK to find the local addresses, which identify its drives in the rings.
-RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
-SystemCallArchitectures=native
-SystemCallFilter=@system-service
-SystemCallErrorNumber=EPERM
-# MemoryDenyWriteExecute is not set, because libffi needs writable and executable memory for its closures.
-UMask=0027
+{hardening}UMask=0027
 
 [Install]
 WantedBy={wanted_by}
@@ -123,6 +125,16 @@ def units(known: Factories | None = None) -> dict[str, str]:
     return texts
 
 
+def hardening(capabilities: Sequence[str] | None = ()) -> str:
+    """Returns the directives that restrict a service's access to the kernel.
+
+    capabilities: The capabilities that the service gets, or None to leave those of its user unchanged.
+    """
+    names = " ".join(capabilities or ())
+    bounding = "" if capabilities is None else f"CapabilityBoundingSet={names}\n"
+    return _HARDENING.format(capabilities=bounding + (f"AmbientCapabilities={names}\n" if names else ""))
+
+
 def _server(role: str) -> str:
     is_of_node = role not in CLIENT_FACING_ROLES
     return _HEAD + _SERVICE.format(
@@ -134,6 +146,7 @@ def _server(role: str) -> str:
         part_of=f"PartOf={NODE_TARGET}\n" if is_of_node else "",
         stop_s=_SERVER_STOP_S,
         priority="",
+        hardening=hardening(),
         wanted_by=NODE_TARGET if is_of_node else "multi-user.target",
     )
 
@@ -148,6 +161,7 @@ def _daemon(name: str) -> str:
         part_of=f"PartOf={NODE_TARGET}\n",
         stop_s=_DAEMON_STOP_S,
         priority=_BACKGROUND,
+        hardening=hardening(),
         wanted_by=NODE_TARGET,
     )
 
@@ -162,6 +176,7 @@ def _agent() -> str:
         part_of=f"PartOf={NODE_TARGET}\n",
         stop_s=_DAEMON_STOP_S,
         priority="",
+        hardening=hardening(),
         wanted_by=NODE_TARGET,
     )
 

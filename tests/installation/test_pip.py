@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -11,6 +12,10 @@ from tests.support.ports import PortBlock
 pytestmark = pytest.mark.cluster
 INSTALL_S = 600.0
 COMMAND_S = 60.0
+
+
+def files_in(directory):
+    return {path.relative_to(directory): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
 def archived(source):
@@ -40,6 +45,10 @@ def test_an_installed_package_starts_a_cluster_from_any_directory(way, tmp_path)
     def objstore(*arguments):
         environ = {"OBJSTORE_CLUSTER": str(data)}
         return run(environment / "bin/objstore", *arguments, cwd=elsewhere, timeout_s=COMMAND_S, environ=environ)
+
+    samples = Path(objstore("config", "samples").strip())
+    assert samples == environment / "share/objstore"
+    assert files_in(samples) == files_in(tmp_path / "source/etc")
 
     ports = PortBlock()
     try:
