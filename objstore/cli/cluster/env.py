@@ -19,6 +19,7 @@ from objstore.middleware.auth.tempauth.users import User
 
 EXAMPLE = """\
 example:
+  objstore env ~/cluster                             print the settings as shell commands
   eval "$(objstore env ~/cluster)"                   set up all five clients in this shell; then, for example:
   aws s3 ls; rclone lsd objstore:; s3cmd ls; mc ls objstore; swift list
   objstore env ~/cluster rclone --file >> ~/.config/rclone/rclone.conf

@@ -2,7 +2,7 @@
 
 The process is one of the supervisor's programs, so the cluster is reported ready only when the buckets exist. If too
 few servers respond for a while, the start completes anyway, and the process keeps trying. Until it succeeds, the file
-DIR/run/buckets.pending exists, and the proxy's readiness check fails.
+DIR/run/buckets.pending exists.
 """
 
 from __future__ import annotations

@@ -32,10 +32,11 @@ def test_help_shows_an_example(name, capsys):
 
 
 def test_wrong_usage_is_exit_code_2(capsys):
-    for arguments in (["dance"], [], ["up"]):
+    for arguments in (["dance"], [], ["status"]):
         with pytest.raises(SystemExit) as raised:
             objstore(*arguments)
         assert raised.value.code == 2
+    assert objstore("up")[0] == 2
     assert "invalid choice: 'dance'" in capsys.readouterr().err
 
 
