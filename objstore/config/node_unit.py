@@ -28,7 +28,9 @@ NotifyAccess=all
 # This optional file sets OBJSTORE_* variables, one NAME=VALUE per line.
 EnvironmentFile=-{environment_file}
 ExecStart={command}
-ExecReload=/bin/kill -HUP $MAINPID
+# A minimal system has no /bin/kill.
+ExecReload=/bin/sh -c 'kill -HUP $MAINPID'
+SyslogIdentifier=objstore
 Restart=on-failure
 RestartSec=2
 # Do not restart after a configuration error, because it would fail again.

@@ -34,7 +34,7 @@ Settings = dict[str, str]
 _ELSEWHERE = frozenset(
     """
     Type NotifyAccess ExecStart ExecReload User Group Restart RestartSec RestartPreventExitStatus WatchdogSec KillMode
-    TimeoutStopSec EnvironmentFile CacheDirectory ProtectHome PrivateTmp ProtectControlGroups
+    TimeoutStopSec EnvironmentFile SyslogIdentifier CacheDirectory ProtectHome PrivateTmp ProtectControlGroups
     """.split()
 )
 """Directives that the test applies itself, or that only protect directories which objstore never accesses."""

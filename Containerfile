@@ -1,0 +1,39 @@
+# The image of one objstore node. doc/operations/containers.md describes its use.
+#
+#   docker build -f Containerfile -t objstore .
+ARG BASE=docker.io/library/debian:13-slim
+
+FROM ${BASE} AS runtime
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates python3 rsync tini \
+    && rm -rf /var/lib/apt/lists/*
+
+FROM runtime AS build
+RUN apt-get update && apt-get install --yes --no-install-recommends python3-venv
+# The dependencies have their own layer, which a change to the code does not invalidate.
+COPY requirements/run.txt /src/requirements/
+RUN python3 -m venv /opt/objstore \
+    && /opt/objstore/bin/pip install --no-cache-dir --requirement /src/requirements/run.txt
+COPY pyproject.toml README.md /src/
+COPY etc /src/etc
+COPY objstore /src/objstore
+RUN /opt/objstore/bin/pip install --no-cache-dir --no-deps --no-build-isolation /src \
+    && /opt/objstore/bin/pip uninstall --yes pip
+
+FROM runtime
+# The volume also belongs to group 0, because OpenShift runs containers with that group and an arbitrary user.
+RUN useradd --uid 10001 --user-group --no-create-home --home-dir /data objstore \
+    && install --directory --owner objstore --group 0 --mode 0770 /data
+COPY --from=build /opt/objstore /opt/objstore
+ENV PATH=/opt/objstore/bin:$PATH \
+    OBJSTORE_CLUSTER=/data \
+    OBJSTORE_BIND=0.0.0.0 \
+    OBJSTORE_LOG=stdout
+USER 10001:10001
+VOLUME /data
+# The API and the browser console.
+EXPOSE 8080 8090
+HEALTHCHECK --interval=15s --timeout=10s --start-period=60s CMD ["objstore", "ready"]
+# tini reaps the orphans that rsync can leave, and passes signals on to the supervisor.
+ENTRYPOINT ["tini", "--", "objstore"]
+CMD ["up", "/data"]
