@@ -21,6 +21,7 @@ from objstore.runtime.net.listen import Address, is_free
 from objstore.runtime.process.priority import lower_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
+from objstore.runtime.telemetry import logs
 from objstore.wire.identity import cluster_id
 
 ROLE = "rsync"
@@ -46,7 +47,8 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
         write(directory, servers, where, rsync_allowlist(directory.etc, servers).addresses() if is_one_node else ())
     except OSError as error:
         raise CannotStart([f"{path}: cannot be written ({error.strerror})"]) from None
-    run = partial(_run, rsync, path, directory.log_file(ROLE, "-"), (where.ip, where.port))
+    log_file = Path("/dev/stdout") if logs.is_streamed() else directory.log_file(ROLE, "-")
+    run = partial(_run, rsync, path, log_file, (where.ip, where.port))
     return Program(ROLE, "-", run, device=f"port {where.port}")
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init
+from objstore.cli.cluster import init, log_options
 from objstore.cli.cluster.arguments import add_directory, directory_of
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.ring_changes import as_command_errors
@@ -51,10 +51,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--no-daemons", action="store_true", help="run only the servers, without replication or other background repair"
     )
     parser.add_argument("--no-console", action="store_true", help="do not start the browser console")
+    log_options.add_arguments(parser)
     init.add_plan_arguments(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    with log_options.applied(arguments, directory_of(arguments)):
+        return _run(arguments, terminal)
+
+
+def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = directory_of(arguments)
     if not directory.exists:
         init.make(directory, arguments)
@@ -171,7 +177,8 @@ def supervise(
     supervisor = Supervisor(
         plan,
         SupervisorOptions(str(directory.root), _GRACE_S, run_directory=directory.run, hangup_stops=hangup_stops),
-        say=outcome.say,
+        # The supervisor also logs everything that it says.
+        say=(lambda text: None) if logs.is_streamed() else outcome.say,
         on_ready=ready,
         on_fork=lambda program: outcome.forked(),
     )

@@ -4,16 +4,23 @@ Several processes may append to one file (the workers of a proxy): every line is
 appending. The process that finds the file too long rotates it under a lock, and the others then open the new file.
 There is no queue and no thread, so a line has reached the kernel when the call returns. A line break in a message is
 written as \\n, so that a client cannot forge a line.
+
+A supervisor can select JSON, or standard output (log_stream.py), for itself and all its children with using().
 """
 
 from __future__ import annotations
 
 import fcntl
+import json
 import logging
 import os
 import re
 import sys
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 
 SIZE_LIMIT = 32 << 20
@@ -51,24 +58,43 @@ class LineRecord(logging.LogRecord):
 
 
 class LineFormatter(logging.Formatter):
-    """A formatter for lines such as `2026-11-21T09:10:11.123Z info objstore.proxy 4711 worker started index=0`."""
+    """A formatter for lines such as `2026-11-21T09:10:11.123Z info objstore.proxy 4711 worker started index=0`.
 
-    def __init__(self) -> None:
+    process: A name that is appended as `process=NAME`, for a destination that several kinds of processes share.
+    """
+
+    def __init__(self, process: str = "") -> None:
         super().__init__()
-        self._second = (0, "")
+        self._suffix = f" process={process}" if process else ""
 
     def format(self, record: logging.LogRecord) -> str:
-        second = int(record.created)
-        if self._second[0] != second:
-            self._second = second, time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(second))
-        line = (
-            f"{self._second[1]}.{int(record.msecs):03d}Z {record.levelname.lower()} {record.name} {record.process} "
-            f"{record.getMessage()}"
-        )
+        line = f"{_time_of(record)} {record.levelname.lower()} {record.name} {record.process} {record.getMessage()}"
         if record.exc_info and record.exc_info[0] is not None:
             line += f' traceback="{self.formatException(record.exc_info)}"'
+        line += self._suffix
         # Every character that needs escaping is unprintable, so this check is enough for most lines.
         return line if line.isprintable() else _CONTROL.sub(_escaped, line)
+
+
+class JsonFormatter(logging.Formatter):
+    """A formatter for one JSON object per line, in ASCII. `process` is a name such as object-server-n1."""
+
+    def __init__(self, process: str) -> None:
+        super().__init__()
+        self._process = process
+
+    def format(self, record: logging.LogRecord) -> str:
+        fields = {
+            "time": _time_of(record),
+            "level": record.levelname.lower(),
+            "logger": record.name,
+            "process": self._process,
+            "pid": record.process,
+            "message": _without_surrogates(record.getMessage()),
+        }
+        if record.exc_info and record.exc_info[0] is not None:
+            fields["traceback"] = _without_surrogates(self.formatException(record.exc_info))
+        return json.dumps(fields, separators=(",", ":"))
 
 
 class RotatedFile(logging.Handler):
@@ -143,9 +169,45 @@ class RotatedFile(logging.Handler):
         return self._path.with_name(f"{self._path.name}.{number}")
 
 
+@dataclass(frozen=True, slots=True)
+class LogOutput:
+    """The format and the destination of the logs that log_to_file() opens.
+
+    stream: Returns the handler that replaces the file at a path. If it is None, the file is used.
+    """
+
+    is_json: bool = False
+    stream: Callable[[Path], logging.Handler] | None = None
+
+
+_output = LogOutput()
+
+
+@contextmanager
+def using(output: LogOutput) -> Iterator[None]:
+    """Selects the output of this process and of the processes that it forks within the block."""
+    global _output
+    previous, _output = _output, output
+    try:
+        yield
+    finally:
+        _output = previous
+
+
+def is_streamed() -> bool:
+    """Returns whether the logs go to standard output instead of files."""
+    return _output.stream is not None
+
+
 def log_to_file(path: Path, level: str = "INFO") -> None:
-    """Sends all further logs of this process to a file, and nowhere else. Called once per process, after the fork."""
-    _replace_handlers(RotatedFile(path), level)
+    """Sends all further logs of this process to a file, or to the stream that using() has selected in its place.
+
+    It is called once per process, after the fork. The stem of the file's name identifies the process in a stream.
+    """
+    handler = (_output.stream or RotatedFile)(path)
+    text = LineFormatter(path.stem if is_streamed() else "")
+    handler.setFormatter(JsonFormatter(path.stem) if _output.is_json else text)
+    _replace_handlers(handler, level)
 
 
 def log_to_stderr(level: str = "INFO") -> None:
@@ -165,6 +227,20 @@ def _replace_handlers(handler: logging.Handler, level: str) -> None:
     logging.captureWarnings(True)
     # Reporting a handler's failure on stderr is useful only during development.
     logging.raiseExceptions = False
+
+
+def _time_of(record: logging.LogRecord) -> str:
+    return f"{_second_text(int(record.created))}.{int(record.msecs):03d}Z"
+
+
+@lru_cache(maxsize=1)
+def _second_text(second: int) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(second))
+
+
+def _without_surrogates(text: str) -> str:
+    """Spells out the lone surrogates of a name that is not UTF-8, because strict JSON parsers reject them."""
+    return text if text.isascii() else text.encode("utf-8", "backslashreplace").decode()
 
 
 def _escaped(match: re.Match[str]) -> str:

@@ -1,0 +1,39 @@
+"""The options of `objstore up` that select the destination and the format of the logs."""
+
+from __future__ import annotations
+
+import argparse
+from contextlib import AbstractContextManager
+
+from objstore.cli.terminal import USAGE, CommandError
+from objstore.cluster.directory import ClusterDirectory
+from objstore.runtime.telemetry import logs
+from objstore.runtime.telemetry.log_stream import collected_on_stdout
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("logs")
+    group.add_argument(
+        "--log",
+        type=str.lower,
+        choices=("files", "stdout"),
+        default="files",
+        help="write the logs to files in DIR/log, or to standard output (default: %(default)s)",
+    )
+    group.add_argument(
+        "--log-format",
+        type=str.lower,
+        choices=("text", "json"),
+        default="text",
+        help="json writes one JSON object per line (default: %(default)s)",
+    )
+
+
+def applied(arguments: argparse.Namespace, directory: ClusterDirectory) -> AbstractContextManager[None]:
+    """Returns the context in which all processes log as the options request. Raises CommandError."""
+    is_json = arguments.log_format == "json"
+    if arguments.log == "files":
+        return logs.using(logs.LogOutput(is_json))
+    if arguments.detach:
+        raise CommandError("--log stdout cannot be used with --detach, which closes standard output", code=USAGE)
+    return collected_on_stdout(directory.log, is_json=is_json)
