@@ -23,6 +23,7 @@ COMMANDS = {
     "init": "create a cluster's directory without starting it",
     "join": "add this machine to a cluster as a node, using a join token",
     "status": "show the health of a running cluster, its processes and its daemons",
+    "ready": "exit with 0 if the local proxy can store data, for health checks and scripts",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
     "down": "stop a running cluster",

@@ -27,6 +27,7 @@ from objstore.db.kind import DatabaseKind
 from objstore.dbserver.settings import DatabaseServerSettings
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.ring.reload import ReloadingRing
@@ -43,6 +44,7 @@ from objstore.wire.consistency.times import (
     primaries_header,
 )
 from objstore.wire.container_change import is_closed
+from objstore.wire.probe import METHOD as PROBE
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +115,7 @@ class DatabaseServer:
         replicate: The handler of REPLICATE.
         own_handlers: See BackendApp.
         """
+        own_handlers = {**(own_handlers or {}), PROBE: DriveProbeHandler(self.devices, self.settings.fallocate_reserve)}
         return BackendApp(
             self.databases.kind.server,
             {
@@ -122,7 +125,7 @@ class DatabaseServer:
             {"REPLICATE": replicate},
             own_handlers={
                 method: self._with_sync_state(method, self._with_leases(method, handler))
-                for method, handler in (own_handlers or {}).items()
+                for method, handler in own_handlers.items()
             },
             replication_server=self.settings.replication_server,
             logger=self.databases.logger,

@@ -13,6 +13,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
@@ -52,6 +53,7 @@ from objstore.wire.consistency.backfill import TIME_BUDGET_S
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.expiry_queue import ExpiryQueue
+from objstore.wire.probe import METHOD as PROBE
 
 
 @reads(ObjectServerSettings)
@@ -119,6 +121,7 @@ def build(
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
+            PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
             PROMISE: PromiseHandler(context, aborted),
             SPREAD: RepairPushHandler(context, _sender(settings), aborted),

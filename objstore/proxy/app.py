@@ -42,6 +42,7 @@ from objstore.http.wsgi.environ import (
     WSGIApp,
     client_path_of,
 )
+from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
 from objstore.peers.local.objects import LocalObjects
@@ -60,6 +61,7 @@ from objstore.proxy.handlers.object_write import ObjectWrites
 from objstore.proxy.headers import ignore_owner_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.missing_filters import MissingFilters
+from objstore.proxy.readiness.service import ClusterReadiness
 from objstore.proxy.responses import without_error_body
 from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
 from objstore.proxy.services import ProxyRings, Services
@@ -152,6 +154,7 @@ class ProxyApp:
         """Wraps the pipeline so that the proxy's services are in every environ before the first filter runs."""
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
         collector = self._collector if self._collects else None
+        readiness = ClusterReadiness(self._services)
         for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
@@ -159,6 +162,7 @@ class ProxyApp:
             environ[INFO] = infos
             environ[DELETIONS] = deletions
             environ[BUCKET_NAMES] = names
+            environ[READINESS] = readiness
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector
             if "HTTP_ORIGIN" in environ:

@@ -1,6 +1,8 @@
-"""The healthcheck filter, for load balancers. /healthcheck returns OK as long as the process serves requests.
+"""The healthcheck filter, for load balancers and container platforms. None of its paths needs authentication.
 
-Every method is accepted, because HAProxy uses OPTIONS by default.
+/healthcheck returns OK as long as the process serves requests. It accepts every method, because HAProxy uses OPTIONS by
+default. A proxy also serves liveness and readiness, under its own paths and under MinIO's. Those responses have no body
+and do not name a cause.
 """
 
 from __future__ import annotations
@@ -14,9 +16,24 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads, setting, text
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.readiness import READINESS, Readiness, ReadinessQuestion
 from objstore.http.wsgi.response import Response
 
 _PATH = "/healthcheck"
+_MINIO_CLUSTER = "/minio/health/cluster"
+_MINIO_READ = "/minio/health/cluster/read"
+_QUESTIONS = {
+    "/health/live": None,
+    "/health/ready": ReadinessQuestion.WRITE,
+    "/health/readable": ReadinessQuestion.READ,
+    "/minio/health/live": None,
+    "/minio/health/ready": ReadinessQuestion.WRITE,
+    _MINIO_CLUSTER: ReadinessQuestion.WRITE,
+    _MINIO_READ: ReadinessQuestion.READ,
+}
+"""The question that each path of a proxy asks. Liveness asks none."""
+_QUORUM_HEADERS = {_MINIO_CLUSTER: "x-minio-write-quorum", _MINIO_READ: "x-minio-read-quorum"}
+_NOT_OF_PROBES = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_ACCESS_CONTROL_REQUEST_METHOD")
 
 
 @dataclass(frozen=True)
@@ -32,14 +49,44 @@ class Healthcheck:
         self._disable_path = settings.disable_path
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if environ["PATH_INFO"] in _QUESTIONS and _is_probe(environ):
+            return self._probe_response(environ)(environ, start_response)
         # A signed request is an S3 request for an object of this name, in the bucket that the host names.
         if environ["PATH_INFO"] != _PATH or is_signed(environ):
             return self._app(environ, start_response)
-        if self._disable_path and os.path.exists(self._disable_path):
+        if self._is_disabled():
             response = Response(HTTPStatus.SERVICE_UNAVAILABLE, {"content-type": "text/plain"}, b"DISABLED BY FILE")
         else:
             response = Response(HTTPStatus.OK, {"content-type": "text/plain"}, b"OK")
         return response(environ, start_response)
+
+    def _is_disabled(self) -> bool:
+        return bool(self._disable_path) and os.path.exists(self._disable_path)
+
+    def _probe_response(self, environ: Environ) -> Response:
+        path, headers = environ["PATH_INFO"], {"cache-control": "no-store"}
+        question = _QUESTIONS[path]
+        if question is None:
+            return Response(HTTPStatus.OK, headers)
+        readiness: Readiness = environ[READINESS]
+        if path in _QUORUM_HEADERS:
+            headers[_QUORUM_HEADERS[path]] = str(readiness.quorum(question))
+        if path == _MINIO_CLUSTER and "maintenance=true" in environ.get("QUERY_STRING", "").split("&"):
+            may_stop = readiness.is_ready(ReadinessQuestion.WRITE_WITHOUT_THIS_NODE)
+            return Response(HTTPStatus.OK if may_stop else HTTPStatus.PRECONDITION_FAILED, headers)
+        is_ready = not self._is_disabled() and readiness.is_ready(question)
+        return Response(HTTPStatus.OK if is_ready else HTTPStatus.SERVICE_UNAVAILABLE, headers)
+
+
+def _is_probe(environ: Environ) -> bool:
+    """Returns whether a request is a health probe of a proxy, and not meant for an object with the same path."""
+    return (
+        READINESS in environ
+        and environ["REQUEST_METHOD"] in ("GET", "HEAD", "OPTIONS")
+        and not is_signed(environ)
+        and not any(key in environ for key in _NOT_OF_PROBES)
+        and "temp_url_sig=" not in environ.get("QUERY_STRING", "")
+    )
 
 
 @reads(HealthcheckSettings)

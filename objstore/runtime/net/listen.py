@@ -54,6 +54,11 @@ def is_free(address: Address) -> bool:
     return True
 
 
+def local_host(bind_ip: str) -> str:
+    """Returns the address at which a client on this machine reaches a server. A wildcard becomes loopback."""
+    return {"0.0.0.0": "127.0.0.1", "::": "::1", "": "127.0.0.1"}.get(bind_ip, bind_ip)
+
+
 def format_address(address: Address) -> str:
     """Formats an address as host:port, with brackets around an IPv6 host."""
     host, port = address

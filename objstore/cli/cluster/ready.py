@@ -1,0 +1,143 @@
+"""objstore ready [DIR]: exits with 0 if the local proxy reports that a write would succeed.
+
+Container health checks run this every few seconds, so it imports no server code and no HTTP library.
+"""
+
+from __future__ import annotations
+
+import argparse
+import math
+import socket
+import time
+from collections.abc import Mapping
+from pathlib import Path
+
+from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
+from objstore.cluster.directory import ClusterDirectory
+from objstore.config.errors import ConfigError
+from objstore.config.inifile import DEFAULT, read_ini
+from objstore.config.server import ROLE_PORTS, ServerSettings
+from objstore.runtime.net.listen import format_address, local_host
+from objstore.runtime.process import control
+
+EXAMPLE = """\
+example:
+  objstore ready ~/cluster
+  objstore ready ~/cluster --wait 60 && ./run-my-tests
+
+The command requests /health/ready from the proxy of DIR, over HTTP or HTTPS as configured. Without DIR or
+$OBJSTORE_CLUSTER, it tries 127.0.0.1 at $OBJSTORE_PORT or 8080.
+Exit codes: 0 ready; 1 not ready.
+"""
+_TIMEOUT_S = 4.0
+"""The proxy decides within 2.5 seconds."""
+_RETRY_S = 0.2
+_REQUEST = b"GET /health/ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+_LINE_BYTES_MAX = 200
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory (default: $OBJSTORE_CLUSTER)"
+    )
+    parser.add_argument(
+        "--wait", metavar="SECONDS", type=_seconds, default=0.0, help="keep trying for this long (default: try once)"
+    )
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    path = arguments.directory or terminal.environ.get("OBJSTORE_CLUSTER", "").strip()
+    directory = ClusterDirectory(Path(path).expanduser().resolve()) if path else None
+    deadline = time.monotonic() + arguments.wait
+    while problem := _default_problem(terminal.environ) if directory is None else _directory_problem(directory):
+        if time.monotonic() >= deadline:
+            raise CommandError(f"not ready: {problem}", code=FAILED)
+        time.sleep(_RETRY_S)
+    terminal.say("ready")
+    return OK
+
+
+def _seconds(text: str) -> float:
+    try:
+        seconds = float(text.strip().removesuffix("s"))
+    except ValueError:
+        seconds = math.nan
+    if not seconds >= 0:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected a number of seconds")
+    return seconds
+
+
+def _default_problem(environ: Mapping[str, str]) -> str:
+    port = environ.get("OBJSTORE_PORT", "").strip() or str(ROLE_PORTS["proxy-server"])
+    if not (port.isdecimal() and 0 < int(port) < 1 << 16):
+        raise CommandError(f"OBJSTORE_PORT={port!r}: expected a port number", code=FAILED)
+    address = "127.0.0.1", int(port)
+    for has_tls in (False, True):
+        try:
+            return _status_problem(address, _status(address, has_tls=has_tls), "DIR")
+        except OSError as error:
+            problem = _connection_problem(address, error)
+            if isinstance(error, (ConnectionRefusedError, TimeoutError)):
+                break
+    return problem
+
+
+def _directory_problem(directory: ClusterDirectory) -> str:
+    """Returns the reason why the directory's node is not ready, or ""."""
+    if not directory.exists:
+        return f"{directory.root}: no cluster here; create one with: objstore up {directory.root}"
+    if not directory.has_proxy:
+        return _supervisor_problem(directory)
+    try:
+        pairs = read_ini(directory.proxy_conf).pairs(DEFAULT)
+    except ConfigError as error:
+        return str(error.problems[0])
+    settings, _ = ServerSettings.from_pairs({key: pairs[key] for key in ServerSettings.keys() if key in pairs})
+    address = local_host(settings.bind_ip), settings.bind_port or ROLE_PORTS["proxy-server"]
+    try:
+        status = _status(address, has_tls=bool(settings.cert_file), sends_proxy_line=settings.require_proxy_protocol)
+    except OSError as error:
+        return _connection_problem(address, error)
+    return _status_problem(address, status, str(directory.root))
+
+
+def _supervisor_problem(directory: ClusterDirectory) -> str:
+    """Checks a node without a proxy, which is ready when all its processes are."""
+    try:
+        state = control.send_command(directory.run, {"do": "status"}).get("state")
+    except control.NotRunning:
+        state = "not running"
+    return "" if state == "ready" else f"{directory.root}: the node is {state}"
+
+
+def _status(address: tuple[str, int], *, has_tls: bool, sends_proxy_line: bool = False) -> int:
+    """Returns the status of GET /health/ready. Raises OSError."""
+    with socket.create_connection(address, _TIMEOUT_S) as plain:
+        if sends_proxy_line:
+            plain.sendall(b"PROXY UNKNOWN\r\n")
+        with _with_tls(plain) if has_tls else plain as sock, sock.makefile("rb") as response:
+            sock.sendall(_REQUEST)
+            version, _, rest = response.readline(_LINE_BYTES_MAX).partition(b" ")
+    if not (version.startswith(b"HTTP/") and rest[:3].isdigit()):
+        raise ConnectionError("no HTTP response")
+    return int(rest[:3])
+
+
+def _with_tls(sock: socket.socket) -> socket.socket:
+    from objstore.runtime.net.client_tls import client_context
+
+    # The request has no credentials and stays on this machine, and the certificate rarely names the local address.
+    return client_context(is_insecure=True).wrap_socket(sock)
+
+
+def _connection_problem(address: tuple[str, int], error: OSError) -> str:
+    return f"the proxy at {format_address(address)} does not respond ({error.strerror or error})"
+
+
+def _status_problem(address: tuple[str, int], status: int, directory: str) -> str:
+    if status == 200:
+        return ""
+    where = f"the proxy at {format_address(address)}"
+    if status == 503:
+        return f"{where} cannot store data, or is disabled by disable_path; see: objstore status {directory}"
+    return f"{where} returned {status} for /health/ready; check that its pipeline has the healthcheck filter"

@@ -1,0 +1,50 @@
+"""The handler of PROBE (wire/probe.py), which the account, container and object servers share.
+
+It writes nothing, so frequent readiness checks neither wear a drive nor keep it spinning.
+"""
+
+from __future__ import annotations
+
+import os
+
+from objstore.core.errors import DeviceUnavailable, InsufficientStorage
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.devices import Devices, Reserve
+from objstore.wire.probe import READABLE
+
+
+class DriveProbeHandler:
+    def __init__(self, devices: Devices, reserve: Reserve) -> None:
+        self._devices = devices
+        self._reserve = reserve
+        self._threads = DeviceThreads(1, devices.root)
+
+    def __call__(self, request: Request) -> Response:
+        """Raises DeviceUnavailable for a drive that cannot even be read."""
+        device = request.path.removeprefix("/")
+        path = self._devices.path(device)
+        try:
+            problem = self._threads.read_short(device, write_problem, path, self._reserve)
+        except OSError as error:
+            raise DeviceUnavailable(device, str(error)) from None
+        if problem:
+            return plain(HTTPStatus.INSUFFICIENT_STORAGE, problem, {READABLE: "yes"})
+        return plain(HTTPStatus.NO_CONTENT)
+
+
+def write_problem(path: str, reserve: Reserve) -> str:
+    """Returns the reason why no file can be created on a drive, or "". Raises OSError."""
+    status = os.statvfs(path)
+    if status.f_flag & os.ST_RDONLY or not os.access(path, os.W_OK):
+        return "the drive is read-only"
+    # Some file systems, such as Btrfs, have no fixed number of inodes and report 0 for both counts.
+    if (status.f_blocks and not status.f_bavail) or (status.f_files and not status.f_favail):
+        return "the drive has no free blocks or no free inodes"
+    try:
+        Devices.check_reserve(path, 0, reserve)
+    except InsufficientStorage as error:
+        return str(error)
+    return ""

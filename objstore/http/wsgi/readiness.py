@@ -1,0 +1,23 @@
+"""The Readiness service, which the proxy offers to the healthcheck filter through the WSGI environ."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import Protocol
+
+READINESS = "objstore.readiness"
+"""The environ key of the service. It is set before the first filter of a proxy runs, and is absent in other servers."""
+
+
+class ReadinessQuestion(Enum):
+    READ = auto()
+    WRITE = auto()
+    WRITE_WITHOUT_THIS_NODE = auto()
+
+
+class Readiness(Protocol):
+    def is_ready(self, question: ReadinessQuestion) -> bool:
+        """Returns whether such a request would reach a quorum, whatever its name. The result can be seconds old."""
+
+    def quorum(self, question: ReadinessQuestion) -> int:
+        """Returns the number of replicas that such a request needs in the default storage policy."""

@@ -1,0 +1,1 @@
+"""Readiness: whether enough servers and drives are usable for a request to succeed."""

@@ -1,0 +1,114 @@
+"""The proxy's Readiness service, which the healthcheck filter queries for anonymous clients.
+
+All requests of a worker share one survey of the drives, and its result is reused for a while. The load on the storage
+servers therefore does not depend on how often clients ask. A positive result is returned as soon as enough drives have
+responded, so one frozen node does not make a probe with a short timeout fail.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Set
+from functools import partial
+
+from objstore.consistency.quorum import required_replicas
+from objstore.http.wsgi.readiness import ReadinessQuestion
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.readiness.coverage import is_covered
+from objstore.proxy.readiness.survey import DEADLINE_S, DriveSurvey, RingSurvey
+from objstore.proxy.services import Services
+from objstore.ring.local import served_devices
+from objstore.ring.model import Ring
+from objstore.runtime import green
+from objstore.runtime.concurrency.single_flight import SingleFlight
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.wire.request import POLICY_INDEX
+
+CACHE_S = 1.0
+PROBES_PER_S = 100
+"""In a large cluster a survey is reused for longer, so that a worker's average rate stays below this."""
+_EVALUATE_AT_S = (0.2, 0.6, DEADLINE_S + 0.5)
+"""The ages at which a survey that has not ended is evaluated. Kubernetes waits 1 s for a probe by default."""
+_ABSENT = ".readiness"
+
+
+class ClusterReadiness:
+    def __init__(self, services: Services) -> None:
+        self._services = services
+        self._survey: DriveSurvey | None = None
+        self._verdicts: dict[ReadinessQuestion, bool] = {}
+        self._flights: SingleFlight[bool] = SingleFlight()
+        self._scans: dict[tuple[str, ReadinessQuestion], tuple[Ring, Set[int], bool]] = {}
+        self._problem = ""
+
+    def is_ready(self, question: ReadinessQuestion) -> bool:
+        if self._survey is None or _has_expired(self._survey):
+            self._survey, self._verdicts = DriveSurvey(self._services.caller, self._rings()), {}
+            green.spawn(self._survey.run)
+        verdicts = self._verdicts
+        if question not in verdicts:
+            verdicts[question] = self._flights.run(question.name, partial(self._decide, self._survey, question))
+        return verdicts[question]
+
+    def quorum(self, question: ReadinessQuestion) -> int:
+        place = self._services.object_place(self._services.cluster.policies.default.index, *[_ABSENT] * 3)
+        if question is ReadinessQuestion.READ and not place.settings.is_strong:
+            return 1
+        return required_replicas(len(place.primaries), is_strong=place.settings.is_strong)
+
+    def _rings(self) -> dict[str, RingSurvey]:
+        services, policy = self._services, self._services.cluster.policies.default.index
+        places = {
+            "account": services.account_place(_ABSENT),
+            "container": services.container_place(_ABSENT, _ABSENT),
+            "object": services.object_place(policy, _ABSENT, _ABSENT, _ABSENT),
+        }
+        headers = [(POLICY_INDEX, str(policy))]
+        return {
+            name: RingSurvey(place.ring, place.settings.is_strong, BackendRequest("HEAD", place.path, headers))
+            for name, place in places.items()
+        }
+
+    def _decide(self, survey: DriveSurvey, question: ReadinessQuestion) -> bool:
+        lacking: list[str] = []
+        for age_s in _EVALUATE_AT_S:
+            survey.wait(age_s)
+            has_ended = survey.ended_s is not None
+            lacking = [name for name, found in survey.rings.items() if not self._has_quorum(name, found, question)]
+            if has_ended or not lacking:
+                break
+        if question is ReadinessQuestion.WRITE:
+            self._log_change(survey, lacking)
+        return not lacking
+
+    def _has_quorum(self, name: str, found: RingSurvey, question: ReadinessQuestion) -> bool:
+        """Scans a ring, unless it was last scanned with the same drives."""
+        is_write = question is not ReadinessQuestion.READ
+        usable = frozenset(found.writable if is_write else found.readable)
+        if question is ReadinessQuestion.WRITE_WITHOUT_THIS_NODE:
+            usable -= _local_ids(found)
+        known = self._scans.get((name, question))
+        if known is None or known[0] is not found.ring or known[1] != usable:
+            verdict = is_covered(found.ring, usable, is_strong=found.is_strong, is_write=is_write, pause=green.sleep)
+            known = self._scans[name, question] = found.ring, usable, verdict
+        return known[2]
+
+    def _log_change(self, survey: DriveSurvey, lacking: list[str]) -> None:
+        """Logs the cause, which the response does not reveal."""
+        rings = survey.rings
+        problem = " ".join(f"{name}={len(rings[name].writable)}/{rings[name].ring.device_count}" for name in lacking)
+        if problem and problem != self._problem:
+            self._services.logger.warning("not ready: too few drives are writable for a quorum: %s", problem)
+        elif self._problem and not problem:
+            self._services.logger.info("ready: every partition has a write quorum")
+        self._problem = problem
+
+
+def _has_expired(survey: DriveSurvey) -> bool:
+    probe_count = sum(found.ring.device_count for found in survey.rings.values())
+    return survey.ended_s is not None and green.monotonic() - survey.ended_s > max(CACHE_S, probe_count / PROBES_PER_S)
+
+
+def _local_ids(found: RingSurvey) -> set[int]:
+    addresses = local_addresses()
+    ports = {device.port for device in found.drives}
+    return {device.id for port in ports for device in served_devices(found.ring, addresses, port).values()}

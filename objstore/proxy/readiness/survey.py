@@ -1,0 +1,97 @@
+"""One round of PROBE requests (wire/probe.py) to all drives of some rings, with a fixed deadline."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from objstore.http.client.api import PeerTimedOut
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import BackendCaller, BackendRequest, wait_for_completed
+from objstore.ring.model import Device, ReplicaLocation, Ring
+from objstore.runtime import green
+from objstore.runtime.net.listen import format_address
+from objstore.wire import probe
+
+DEADLINE_S = 2.0
+_LANES_PER_SERVER = 4
+"""The number of concurrent requests to one server. A hung drive occupies one of them."""
+
+
+@dataclass(slots=True)
+class RingSurvey:
+    """The drives of one ring that have so far responded as readable and as writable, by ID.
+
+    head: A HEAD request for a name that does not exist. It is sent to servers that do not know PROBE, which then reveal
+    a missing drive but not a full one.
+    """
+
+    ring: Ring
+    is_strong: bool
+    head: BackendRequest
+    readable: set[int] = field(default_factory=set)
+    writable: set[int] = field(default_factory=set)
+
+    @property
+    def drives(self) -> list[Device]:
+        return [device for device in self.ring.devices if device is not None]
+
+
+class DriveSurvey:
+    """A survey that runs in the background. Its `rings` can be read while it is still waiting for slow servers."""
+
+    def __init__(self, caller: BackendCaller, rings: Mapping[str, RingSurvey]) -> None:
+        self.rings = rings
+        self.started_s = green.monotonic()
+        self.ended_s: float | None = None
+        self._caller = caller
+        self._ended = green.Future()
+
+    def run(self) -> None:
+        """Probes every drive, and returns within DEADLINE_S."""
+        lanes = []
+        try:
+            for found in self.rings.values():
+                by_server = defaultdict(list)
+                for device in found.drives:
+                    by_server[device.ip, device.port].append(device)
+                for devices in by_server.values():
+                    pending = iter(devices)
+                    lanes += [green.spawn(self._probe_all, found, pending) for _ in devices[:_LANES_PER_SERVER]]
+            for lane in lanes:
+                lane.join()
+        finally:
+            self.ended_s = green.monotonic()
+            self._ended.set()
+
+    def wait(self, age_s: float) -> None:
+        """Waits until the survey has ended or has run for age_s."""
+        with suppress(green.TimedOut):
+            self._ended.wait(max(0.0, self.started_s + age_s - green.monotonic()))
+
+    def _probe_all(self, found: RingSurvey, pending: Iterator[Device]) -> None:
+        for device in pending:
+            status, headers = self._send(device, BackendRequest(probe.METHOD, "", [("Content-Length", "0")]))
+            is_writable = is_success(status)
+            if status == HTTPStatus.METHOD_NOT_ALLOWED:
+                status, _ = self._send(device, found.head)
+                is_writable = is_success(status) or status == HTTPStatus.NOT_FOUND
+            if is_writable:
+                found.writable.add(device.id)
+            if is_writable or probe.READABLE in headers:
+                found.readable.add(device.id)
+
+    def _send(self, device: Device, request: BackendRequest) -> tuple[int, Mapping[str, str]]:
+        """Returns the status and the headers of the response. The status is 503 if there is no response in time."""
+        deadline_s = self.started_s + DEADLINE_S
+        if green.monotonic() >= deadline_s:
+            return HTTPStatus.SERVICE_UNAVAILABLE, {}
+        headers = [("Host", format_address((device.ip, device.port))), *request.headers]
+        exchange = self._caller.start(ReplicaLocation(device), request._replace(headers=headers))
+        if not wait_for_completed([exchange], deadline_s):
+            exchange.abort(PeerTimedOut(f"no response to {request.method} within {DEADLINE_S:g} s"))
+        head = exchange.head
+        exchange.discard()
+        return (HTTPStatus.SERVICE_UNAVAILABLE, {}) if head is None else (head.status, head.headers)
