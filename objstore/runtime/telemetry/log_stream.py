@@ -9,7 +9,7 @@ standard output. They send their lines through a non-blocking pipe to a collecto
 A frame is `<pid> <flags><part of a line>\\n` and fits into PIPE_BUF. The flags digit marks the first and the last part.
 
 If the pipe is full or closed, a process appends its lines to its usual log file instead, and reports that in the file
-and on standard error. It returns to the pipe as soon as there is room.
+and on standard error. It returns to the pipe when the collector has caught up.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import os
 import select
 import signal
 import sys
+import termios
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -36,6 +37,9 @@ _OUTPUT_LINE_BYTES_MAX = 1 << 16
 _FLUSH_S = 2.0
 _STDOUT, _STDERR = 1, 2
 _NAME = "objstore.logs"
+_CAUGHT_UP_BYTES = 32 << 10
+_native_select = select.select
+"""Servers later replace select.select with a green version, which would yield inside the handler's lock."""
 
 
 class CollectorHandler(logging.Handler):
@@ -61,6 +65,8 @@ class CollectorHandler(logging.Handler):
     def _send_or_divert(self, record: logging.LogRecord) -> None:
         try:
             if self._diverted_count:
+                if _unread_bytes(self._pipe_fd) > _CAUGHT_UP_BYTES:
+                    raise BlockingIOError
                 self._send(_warning(f"standard output was blocked; {self._diverted_count} lines are in {self._path}"))
                 self._diverted_count = 0
             self._send(record)
@@ -80,7 +86,7 @@ class CollectorHandler(logging.Handler):
         self._file.emit(notice)
         # Standard error may be the same blocked pipe.
         with suppress(OSError):
-            if select.select([], [_STDERR], [], 0)[1]:
+            if _native_select([], [_STDERR], [], 0)[1]:
                 os.write(_STDERR, self._encoded(notice) + b"\n")
 
     def _encoded(self, record: logging.LogRecord) -> bytes:
@@ -184,6 +190,10 @@ def _write_all(data: bytes) -> None:
             data = data[os.write(_STDOUT, data) :]
         except BlockingIOError:  # The parent of objstore may have made the descriptor non-blocking.
             select.select([], [_STDOUT], [])
+
+
+def _unread_bytes(pipe_fd: int) -> int:
+    return int.from_bytes(fcntl.ioctl(pipe_fd, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
 def _warning(text: str) -> logging.LogRecord:
