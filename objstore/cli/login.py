@@ -15,6 +15,7 @@ import argparse
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from objstore.admin.users.user_file import UserFile
 from objstore.cli.endpoint import endpoint
@@ -26,6 +27,7 @@ from objstore.client.session import Session
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import read_server
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.listen import local_host
 
 _NO_CLUSTER = (
     "no cluster was specified; use one of:",
@@ -57,8 +59,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def account_of(arguments: argparse.Namespace, terminal: Terminal) -> Account:
     """Returns the selected account. The caller must close its session. Raises CommandError or ConfigError."""
     environ = environment(terminal)
-    login, ca_file = _login(arguments, environ)
-    trust = TlsTrust(arguments.cacert or environ.get("OS_CACERT", "") or ca_file, arguments.insecure)
+    login, own = _login(arguments, environ)
+    trust = TlsTrust(
+        arguments.cacert or environ.get("OS_CACERT", "") or own.ca_file, arguments.insecure, own.local_name
+    )
     return Account(Session(login, trust, account=arguments.account or ""))
 
 
@@ -67,8 +71,8 @@ def environment(terminal: Terminal) -> dict[str, str]:
     return {name: value.rstrip("\r") for name, value in terminal.environ.items()}
 
 
-def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[Login, str]:
-    """Returns the login method and the file of certificates to trust."""
+def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[Login, TlsTrust]:
+    """Returns the login method and the default TLS settings for its cluster."""
     auth = arguments.auth
     directory = arguments.cluster or (Path(environ["OBJSTORE_CLUSTER"]) if environ.get("OBJSTORE_CLUSTER") else None)
     if auth is None and directory is not None:
@@ -79,11 +83,11 @@ def _login(arguments: argparse.Namespace, environ: Mapping[str, str]) -> tuple[L
         if not user or not key:
             missing = "--user (or ST_USER)" if not user else "--key (or ST_KEY)"
             raise CommandError(f"{auth}: {missing} is missing", code=USAGE)
-        return PasswordV1(auth, user, key), ""
+        return PasswordV1(auth, user, key), TlsTrust()
     login = openstack_login(environ)
     if login is None:
         raise CommandError(*_NO_CLUSTER, code=USAGE)
-    return login, ""
+    return login, TlsTrust()
 
 
 def openstack_login(environ: Mapping[str, str]) -> Login | None:
@@ -93,7 +97,7 @@ def openstack_login(environ: Mapping[str, str]) -> Login | None:
     return _keystone(environ) if environ.get("OS_AUTH_URL") else None
 
 
-def _directory_login(directory: ClusterDirectory, arguments: argparse.Namespace) -> tuple[Login, str]:
+def _directory_login(directory: ClusterDirectory, arguments: argparse.Namespace) -> tuple[Login, TlsTrust]:
     """Returns a login with the user's key from the cluster's own configuration, which the caller must be able to
     read."""
     if not directory.exists:
@@ -106,8 +110,10 @@ def _directory_login(directory: ClusterDirectory, arguments: argparse.Namespace)
     if found is None:
         known = ", ".join(user.identity for user in users) or "none"
         raise CommandError(f"{directory.root}: no user {arguments.user or ''}; known users: {known}", code=FAILED)
-    login = PasswordV1(f"{endpoint(server)}/auth/v1.0", found.identity, arguments.key or found.key)
-    return login, server.settings.cert_file
+    url = endpoint(server)
+    login = PasswordV1(f"{url}/auth/v1.0", found.identity, arguments.key or found.key)
+    local_name = urlsplit(url).hostname or "", local_host(server.address[0])
+    return login, TlsTrust(server.settings.cert_file, local_name=local_name)
 
 
 def _keystone(environ: Mapping[str, str]) -> KeystoneV3:

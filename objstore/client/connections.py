@@ -27,10 +27,12 @@ class TlsTrust:
 
     ca_file: The certificates to trust instead of those of the system.
     is_insecure: Accepts any certificate.
+    local_name: A host name and the address to connect to for it, so that a local server is reached without DNS.
     """
 
     ca_file: str = ""
     is_insecure: bool = False
+    local_name: tuple[str, str] = ("", "")
 
     def context(self) -> ssl.SSLContext:
         """Returns a TLS context with these settings. Raises ClientError."""
@@ -82,7 +84,7 @@ class Connections:
             return http.client.HTTPConnection(address, timeout=self._timeout_s, blocksize=_BLOCK_BYTES)
         if self._context is None:
             self._context = self._trust.context()
-        return _TlsConnection(address, self._timeout_s, self._context)
+        return _TlsConnection(address, self._timeout_s, self._context, self._trust.local_name)
 
     def abort(self) -> None:
         """Aborts all connections that are in use. May be called from any thread."""
@@ -107,12 +109,14 @@ class _TlsConnection(http.client.HTTPConnection):
 
     default_port = http.client.HTTPS_PORT
 
-    def __init__(self, address: str, timeout_s: float, context: ssl.SSLContext) -> None:
+    def __init__(self, address: str, timeout_s: float, context: ssl.SSLContext, local_name: tuple[str, str]) -> None:
         super().__init__(address, timeout=timeout_s, blocksize=_BLOCK_BYTES)
         self._tls = context
+        self._dialled_host = local_name[1] if self.host == local_name[0] else self.host
 
     def connect(self) -> None:
-        super().connect()
+        self.sock = socket.create_connection((self._dialled_host, self.port), self.timeout)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         wrapped = self._tls.wrap_socket(self.sock, server_hostname=self.host, do_handshake_on_connect=False)
         self.sock = wrapped
         wrapped.do_handshake()

@@ -105,7 +105,9 @@ class ServerSettings(PrioritySettings, StatsdSettings):
     admit_hosts: tuple[Network, ...] = setting(
         "", networks, "With admit = rings: the addresses or networks of proxies that are in no ring."
     )
-    cert_file: str = setting("", text, "The TLS certificate (chain) in PEM. It requires key_file.")
+    cert_file: str = setting(
+        "", text, "The TLS certificate (chain) in PEM, reloaded when it changes. It requires key_file."
+    )
     key_file: str = setting("", text, "The private key of cert_file.")
     log_level: str = setting(
         "INFO", choice("debug", "info", "warning", "error", "critical"), "The least severe level that is logged."

@@ -34,11 +34,13 @@ from objstore.middleware.monitoring.node_metrics import NodeMetrics, StorageMetr
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.middleware.monitoring.request_metrics import RequestMetrics
 from objstore.middleware.monitoring.statsd import sender_of
+from objstore.node import certificates
 from objstore.node.assembly import build
 from objstore.node.identity import server_identity
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
 from objstore.runtime.disk.drive_health import DRIVES
+from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair
 from objstore.runtime.process.priority import Priority, set_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -106,6 +108,9 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
     history = None if history_file is None else RequestHistory(history_file, counts, time.time)
     if history is not None:
         green.spawn(_keep_history, history, counts)
+    if tls is not None:
+        renews = server.role == "proxy-server" and worker.program.index == 0
+        green.spawn(certificates.keep_current, server, tls, renews=renews)
     spawn_watchdog()
     green.sleep(0)
     _log.info(
@@ -234,16 +239,13 @@ def tls_context(server: ServerFile) -> ssl.SSLContext | None:
     """
     if not server.settings.cert_file:
         return None
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
-        context.load_cert_chain(server.settings.cert_file, server.settings.key_file)
-    except (OSError, ssl.SSLError) as error:
+        return load_pair(server.settings.cert_file, server.settings.key_file)
+    except UnusableCertificate as error:
         where = f"{server.ini.path}: [DEFAULT] cert_file = {server.settings.cert_file!r}"
         raise CannotStart(
             [f"{where}: expected a matching certificate and key in unencrypted PEM files: {error}"]
         ) from None
-    return context
 
 
 def _limits(server: ServerFile, limits: Limits) -> ServerLimits:

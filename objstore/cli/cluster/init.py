@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
+from objstore.cli.cluster import tls_options
 from objstore.cli.cluster.arguments import add_directory, directory_of
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -31,6 +32,7 @@ If DIR already contains a cluster, init reports this and changes nothing.
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_directory(parser)
     add_plan_arguments(parser)
+    tls_options.add_arguments(parser)
     node = parser.add_argument_group("first node of a multi-machine cluster (instead of all nodes on this machine)")
     node.add_argument("--zone", default="", help="this node's failure domain, a word such as z1")
     node.add_argument(
@@ -123,9 +125,14 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             "--weight requires --zone and --drives: in a single-machine cluster all drives have the same weight",
             code=USAGE,
         )
+    tls_options.check(arguments)
     if arguments.zone:
-        return _make_first_node(directory, arguments, terminal)
-    make(directory, arguments)
+        _make_first_node(directory, arguments, terminal)
+    else:
+        make(directory, arguments)
+    tls_options.apply(directory, arguments)
+    if arguments.zone:
+        return OK
     terminal.say(
         f"{directory.root}: created a cluster of {arguments.nodes} nodes; start it with: objstore up {directory.root}"
     )

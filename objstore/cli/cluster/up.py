@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init, log_options
+from objstore.cli.cluster import init, log_options, tls_options
 from objstore.cli.cluster.arguments import add_directory, directory_of
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.ring_changes import as_command_errors
@@ -51,11 +51,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--no-daemons", action="store_true", help="run only the servers, without replication or other background repair"
     )
     parser.add_argument("--no-console", action="store_true", help="do not start the browser console")
+    tls_options.add_arguments(parser)
     log_options.add_arguments(parser)
     init.add_plan_arguments(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    tls_options.check(arguments)
     with log_options.applied(arguments, directory_of(arguments)):
         return _run(arguments, terminal)
 
@@ -74,6 +76,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if has_console:
         _make_console(directory, terminal)
+    tls_options.apply(directory, arguments)
     shows_key = arguments.show_key or terminal.shows_secrets
 
     def greet() -> None:

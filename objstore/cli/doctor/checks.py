@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
-from objstore.runtime.net.listen import format_address, is_free
+from objstore.runtime.net.listen import format_address, is_free, local_host
 
 FILES_MIN = 16_384
 """The number of connections that one worker may hold (max_clients).
@@ -151,9 +151,8 @@ def _node_suffix(server: ServerFile) -> str:
 
 def _accepts_connections(address: tuple[str, int]) -> bool:
     host, port = address
-    host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
     try:
-        socket.create_connection((host, port), CONNECT_S).close()
+        socket.create_connection((local_host(host), port), CONNECT_S).close()
     except OSError:
         return False
     return True

@@ -36,6 +36,11 @@ def describe_clock(servers: Sequence[ServerFile], now: Callable[[], float] = tim
     return f"the clock shows {text}, {_SYNC_STATES[is_synchronized()]}{refusal}"
 
 
+def clock_warnings() -> Iterator[DoctorFinding]:
+    if is_synchronized() is False:
+        yield DoctorFinding("clock", "the clock is not synchronized", "install chrony or systemd-timesyncd")
+
+
 def _skew_s(servers: Sequence[ServerFile]) -> int:
     """Returns the clock skew that the S3 API allows, or 0 if no local proxy serves S3."""
     for server in servers:

@@ -6,10 +6,13 @@ import argparse
 import dataclasses
 import json
 from collections.abc import Iterable
+from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
 
 from objstore.cli.cluster.arguments import directory_of
 from objstore.cli.doctor.admission import admitted, admitted_to_rsync, check_admission
+from objstore.cli.doctor.certificates import certificate_warnings, check_certificates
 from objstore.cli.doctor.checks import (
     DoctorFinding,
     check_clock,
@@ -19,13 +22,13 @@ from objstore.cli.doctor.checks import (
     check_rings,
     check_rsync,
 )
-from objstore.cli.doctor.clock import check_clock_skew
+from objstore.cli.doctor.clock import check_clock_skew, clock_warnings
 from objstore.cli.doctor.clock import describe_clock as shown_clock
 from objstore.cli.doctor.drives import check_drives
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.health.preflight import ring_problems, secret_problems
-from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server
+from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server, scan_server
 from objstore.cluster.setup.node_layout import SECRET_FILES
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -39,7 +42,7 @@ example:
   objstore doctor --conf /etc/swift --json
 
 The check writes one small file to every drive and removes it again.
-Exit codes: 0 no problems found; 1 problems found; 78 no cluster in DIR.
+Exit codes: 0 no problems found, or only warnings; 1 problems found; 78 no cluster in DIR.
 """
 
 
@@ -55,28 +58,34 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if (arguments.directory is None) == (arguments.conf is None):
         raise CommandError("expected DIR or --conf DIR", code=USAGE)
     if arguments.conf is not None:
-        findings, allowed, clock = examine_node(arguments.conf.expanduser().resolve())
+        etc = arguments.conf.expanduser().resolve()
+        findings, allowed, clock = examine_node(etc)
         rsync: list[str] = []
     else:
         directory = directory_of(arguments)
         if not directory.exists:
             raise CommandError(f"{directory.root}: no cluster here; create one with: objstore up {directory.root}")
         findings, allowed, clock = examine_directory(directory)
-        rsync = admitted_to_rsync(directory)
+        etc, rsync = directory.etc, admitted_to_rsync(directory)
+    public, now = _public_servers(etc), datetime.now(UTC)
+    findings += check_certificates(public, now)
+    warnings = [*clock_warnings(), *certificate_warnings(public, now)]
     if arguments.json:
         found = [dataclasses.asdict(each) for each in findings]
         report = {"findings": found, "admitted": allowed, "rsync_admitted": rsync, "clock": clock}
-        terminal.say(json.dumps(report, indent=2))
+        terminal.say(json.dumps({**report, "warnings": [dataclasses.asdict(each) for each in warnings]}, indent=2))
     else:
         if allowed:
             terminal.say(f"storage servers admit: {' '.join(allowed)}, and this node")
         if rsync:
             terminal.say(f"rsync admits: {' '.join(rsync)}")
         terminal.say(clock)
+        for each in warnings:
+            terminal.say(f"warning: {each.what}: {each.text}; {each.fix}")
         for each in findings:
             terminal.say(f"{each.what}: {each.text}; {each.fix}")
         if not findings:
-            terminal.say("no problems found")
+            terminal.say(f"{len(warnings)} warning{'s' * (len(warnings) > 1)}" if warnings else "no problems found")
     return FAILED if findings else OK
 
 
@@ -124,6 +133,17 @@ def examine_node(conf: Path) -> tuple[list[DoctorFinding], list[str], str]:
     modes = check_file_modes([conf / "swift.conf", conf / "proxy-server.conf"])
     findings = [*_configuration_findings(problems), *modes, *_check_servers(servers, None)]
     return findings, admitted(servers), shown_clock(servers)
+
+
+def _public_servers(etc: Path) -> list[ServerFile]:
+    """Returns the proxy and the console that a configuration directory describes. Invalid files are left out."""
+    servers = []
+    for role in ("proxy-server", "console"):
+        for path in (etc / f"{role}.conf.d", etc / f"{role}.conf"):
+            with suppress(ConfigError):
+                servers.append(scan_server(path, role, PROXY_NODE))
+                break
+    return servers
 
 
 def _check_servers(servers: list[ServerFile], is_running: bool | None) -> list[DoctorFinding]:

@@ -7,6 +7,7 @@ settings to the proxy's configuration in memory, so the operator need not. No fi
 from __future__ import annotations
 
 import dataclasses
+import re
 import socket
 from collections.abc import Sequence
 
@@ -15,6 +16,7 @@ from objstore.config.report import pipeline, section_of
 from objstore.config.settings import names
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address, format_address
+from objstore.runtime.net.server_certificate import certificate_names
 
 READ_BY_PAGES = (
     "x-container-object-count",
@@ -35,20 +37,24 @@ READ_BY_PAGES = (
 policy for the segments of large objects, whether segments may be deleted, and the headers that a POST to an object must
 preserve."""
 _EVERYWHERE = ("", "0.0.0.0", "::")
+_PLAIN_HOST = re.compile(r"[a-z0-9_.:-]+")
 _LOOPBACK = ("127.0.0.1", "::1")
 
 
-def origins_of(address: Address, *, has_tls: bool) -> list[str]:
+def origins_of(address: Address, *, has_tls: bool, cert_file: str = "") -> list[str]:
     """Returns the origins of a console that listens on `address`, in the form that browsers send.
 
-    A wildcard address yields one origin for each local address and one for the host name.
+    A wildcard address yields one origin for each local address and one for the host name. Each name in the
+    console's certificate yields another, unless it is a wildcard.
     """
     ip, port = address
     hosts = [*sorted(local_addresses()), socket.gethostname().lower()] if ip in _EVERYWHERE else [ip]
     if not set(hosts).isdisjoint(_LOOPBACK):
         hosts.append("localhost")
-    scheme = "https" if has_tls else "http"
-    return [f"{scheme}://{format_address((host, port))}" for host in dict.fromkeys(hosts)]
+    if cert_file:
+        hosts += [name for name in certificate_names(cert_file) if _PLAIN_HOST.fullmatch(name)]
+    scheme, default_port = ("https", ":443") if has_tls else ("http", ":80")
+    return [f"{scheme}://{format_address((host, port))}".removesuffix(default_port) for host in dict.fromkeys(hosts)]
 
 
 def with_origins_allowed(ini: IniFile, origins: Sequence[str]) -> IniFile:

@@ -181,7 +181,8 @@ def _with_console(servers: list[ServerFile]) -> list[ServerFile]:
     console = next((server for server in servers if server.role == "console"), None)
     if console is None:
         return servers
-    origins = console_origins.origins_of(console.address, has_tls=bool(console.settings.cert_file))
+    cert_file = console.settings.cert_file
+    origins = console_origins.origins_of(console.address, has_tls=bool(cert_file), cert_file=cert_file)
     return [
         dataclasses.replace(server, ini=console_origins.with_origins_allowed(server.ini, origins))
         if server.role == "proxy-server"

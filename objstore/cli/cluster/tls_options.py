@@ -1,0 +1,160 @@
+"""The HTTPS options of `objstore up` and `objstore init`.
+
+They are stored as cert_file and key_file in the files of the proxy and the console. Later starts, and the commands that
+connect to the proxy, therefore need no options.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+
+from objstore.cli.terminal import USAGE, CommandError
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local import self_signed
+from objstore.cluster.local.self_signed import SelfSignedFiles
+from objstore.config.errors import ConfigError
+from objstore.config.inifile import DEFAULT, read_ini
+from objstore.core.text_files import decoded
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair
+
+_KEYS = ("cert_file", "key_file")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("HTTPS for the API and the console (saved in DIR, also for an existing cluster)")
+    group.add_argument(
+        "--tls-cert", metavar="FILE", type=_path, help="the certificate chain in PEM; it is reloaded when it changes"
+    )
+    group.add_argument("--tls-key", metavar="FILE", type=_path, help="its private key (default: in the same file)")
+    group.add_argument(
+        "--tls-self-signed",
+        action="store_true",
+        help="create and renew a certificate; clients trust DIR/etc/tls/ca.crt",
+    )
+    group.add_argument(
+        "--tls-names",
+        metavar="NAME,...",
+        type=_names,
+        help="host names and addresses for the self-signed certificate, besides those of this machine",
+    )
+    group.add_argument("--no-tls", action="store_true", help="return to plain HTTP")
+
+
+def check(arguments: argparse.Namespace) -> None:
+    """Checks the options before anything is created or changed. Raises CommandError."""
+    if sum(map(bool, (arguments.tls_cert, arguments.tls_self_signed, arguments.no_tls))) > 1:
+        raise CommandError("use only one of --tls-cert, --tls-self-signed and --no-tls", code=USAGE)
+    if arguments.tls_key and not arguments.tls_cert:
+        raise CommandError("--tls-key requires --tls-cert", code=USAGE)
+    if arguments.tls_names and not arguments.tls_self_signed:
+        raise CommandError("--tls-names requires --tls-self-signed", code=USAGE)
+    if arguments.tls_cert:
+        try:
+            load_pair(arguments.tls_cert, arguments.tls_key or arguments.tls_cert)
+        except UnusableCertificate as error:
+            hint = "" if arguments.tls_key else "; if the key is in another file, add --tls-key FILE"
+            raise CommandError(f"{error}{hint}") from None
+
+
+def apply(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
+    """Saves the options, and renews a self-signed certificate if that is due. Raises CommandError or ConfigError."""
+    if not directory.has_proxy:
+        return
+    files = SelfSignedFiles.in_etc(directory.etc)
+    try:
+        if arguments.tls_self_signed:
+            _refuse_to_overwrite(files)
+            self_signed.set_names(files, arguments.tls_names, Fs())
+            _renew(directory, files)
+            _save(directory, str(files.certificate), str(files.key))
+        elif arguments.tls_cert:
+            _save(directory, arguments.tls_cert, arguments.tls_key or arguments.tls_cert)
+        elif arguments.no_tls:
+            _save(directory, "", "")
+        else:
+            # The check of the whole configuration reports an invalid file.
+            with suppress(ConfigError):
+                _keep_self_signed(directory, files)
+    except OSError as error:
+        raise CommandError(f"{error.filename}: cannot set up HTTPS ({error.strerror})") from None
+
+
+def _path(text: str) -> str:
+    """Returns an absolute path. Symbolic links are kept, because a renewal often changes their targets."""
+    path = os.path.abspath(os.path.expanduser(text.strip())) if text.strip() else ""
+    if not path.isprintable() or "%(" in path:
+        raise argparse.ArgumentTypeError(f"{text!r}: a path with control characters or '%(' cannot be saved")
+    return path
+
+
+def _names(text: str) -> list[str]:
+    names = []
+    for word in text.replace(",", " ").split():
+        try:
+            names.append(self_signed.normalized_name(word))
+        except ValueError:
+            raise argparse.ArgumentTypeError(
+                f"{word!r}: expected a host name or an IP address, without a scheme or a port"
+            ) from None
+    return names
+
+
+def _refuse_to_overwrite(files: SelfSignedFiles) -> None:
+    if not files.names.exists():
+        for path in (files.certificate, files.key, files.authority, files.authority_key):
+            if path.exists():
+                raise CommandError(f"{path} was not created by --tls-self-signed; move it away, or use --tls-cert")
+
+
+def _keep_self_signed(directory: ClusterDirectory, files: SelfSignedFiles) -> None:
+    if files.is_used_as(_setting(directory.proxy_conf, "cert_file")):
+        _renew(directory, files)
+        # A console file that was created after `init` has the absolute paths.
+        if files.is_used_as(_setting(directory.console_conf, "cert_file")):
+            _save(directory, str(files.certificate), str(files.key))
+
+
+def _renew(directory: ClusterDirectory, files: SelfSignedFiles) -> None:
+    self_signed.renew(files, _setting(directory.proxy_conf, "bind_ip"), datetime.now(UTC), Fs())
+
+
+def _setting(conf: Path, key: str) -> str:
+    return read_ini(conf).pairs(DEFAULT).get(key, "")
+
+
+def _save(directory: ClusterDirectory, *paths: str) -> None:
+    """Sets cert_file and key_file. A path inside the directory is saved relative to it, so that it can be moved."""
+    for conf in (directory.proxy_conf, directory.console_conf):
+        if conf.exists():
+            here = read_ini(conf).here
+            values = [
+                f"%(here)s/{os.path.relpath(path, here)}" if Path(path).is_relative_to(directory.root) else path
+                for path in paths
+            ]
+            _set_defaults(conf, dict(zip(_KEYS, values, strict=True)))
+
+
+def _set_defaults(conf: Path, values: Mapping[str, str]) -> None:
+    """Sets keys in [DEFAULT], and leaves all other lines unchanged. A missing key counts as empty."""
+    for key, value in reversed(list(values.items())):
+        entry = read_ini(conf).defaults.get(key)
+        if value == (entry.value if entry else ""):
+            continue
+        file = entry.file if entry else min(conf.glob("*.conf")) if conf.is_dir() else conf
+        lines, line = decoded(file.read_bytes()).split("\n"), f"{key} = {value}".rstrip()
+        headers = [number for number, text in enumerate(lines) if text.strip() == f"[{DEFAULT}]"]
+        if entry:
+            lines[entry.line - 1] = line
+        elif headers:
+            # The empty line keeps an indented key that follows from becoming part of the value.
+            is_indented = "".join(lines[headers[0] + 1 : headers[0] + 2]).startswith((" ", "\t"))
+            lines.insert(headers[0] + 1, line + "\n" * is_indented)
+        else:
+            lines.insert(0, f"[{DEFAULT}]\n{line}\n")
+        Fs().replace_file(str(file), "\n".join(lines).encode(), mode=file.stat().st_mode & 0o777)

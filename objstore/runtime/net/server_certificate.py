@@ -1,0 +1,96 @@
+"""The certificate of a TLS listener: loading it, and reading its host names and period of validity."""
+
+from __future__ import annotations
+
+import ipaddress
+import ssl
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+
+class UnusableCertificate(Exception):
+    """A certificate or key file that cannot be used. The message names the file and the cause."""
+
+
+@dataclass(frozen=True, slots=True)
+class CertificateFacts:
+    """The facts of a server's certificate. `names` has its DNS names in lower case, followed by its IP addresses."""
+
+    names: tuple[str, ...]
+    valid_from: datetime
+    valid_until: datetime
+
+    def covers(self, host: str) -> bool:
+        """Returns whether a client would accept the certificate for a host. A wildcard matches one label."""
+        host = host.lower()
+        return host in self.names or (not is_ip_address(host) and f"*.{host.partition('.')[2]}" in self.names)
+
+
+def is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def read_certificate(path: str | Path) -> CertificateFacts:
+    """Reads the first certificate of a PEM file. Raises UnusableCertificate."""
+    # Most commands never see a certificate, and this import is slow.
+    from cryptography import x509
+
+    try:
+        certificate = x509.load_pem_x509_certificates(_content(path))[0]
+        names = [
+            str(name).lower()
+            for extension in certificate.extensions
+            if isinstance(extension.value, x509.SubjectAlternativeName)
+            for kind in (x509.DNSName, x509.IPAddress)
+            for name in extension.value.get_values_for_type(kind)
+        ]
+    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+        raise UnusableCertificate(f"{path}: expected a certificate in PEM format (BEGIN CERTIFICATE)") from None
+    common_names = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    names = names or [str(each.value).lower() for each in common_names]
+    return CertificateFacts(tuple(names), certificate.not_valid_before_utc, certificate.not_valid_after_utc)
+
+
+def certificate_names(path: str) -> tuple[str, ...]:
+    """Returns the names in a certificate file, or none if it is unusable. Starting the server reports that."""
+    try:
+        return read_certificate(path).names
+    except UnusableCertificate:
+        return ()
+
+
+def load_pair(cert_file: str, key_file: str) -> ssl.SSLContext:
+    """Returns a server context for TLS 1.2 and later. Raises UnusableCertificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    try:
+        # Without a password, OpenSSL would prompt for one on the terminal.
+        context.load_cert_chain(cert_file, key_file, password="")
+    except OSError as error:
+        raise UnusableCertificate(_cause(cert_file, key_file, error)) from None
+    return context
+
+
+def _cause(cert_file: str, key_file: str, error: OSError) -> str:
+    """Explains a failed load, because OpenSSL names neither the file nor, usually, the cause."""
+    read_certificate(cert_file)
+    key = _content(key_file)
+    if b"PRIVATE KEY-----" not in key:
+        return f"{key_file}: expected a private key in PEM format (BEGIN PRIVATE KEY)"
+    if b"ENCRYPTED" in key:
+        return f"{key_file}: the key is encrypted; decrypt it with: openssl pkey -in OLD -out NEW"
+    if getattr(error, "reason", "") in ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
+        return f"{key_file}: the key does not belong to the first certificate in {cert_file}"
+    return f"{cert_file} or {key_file} is incomplete or invalid ({error})"
+
+
+def _content(path: str | Path) -> bytes:
+    try:
+        return Path(path).read_bytes()
+    except OSError as error:
+        raise UnusableCertificate(f"{path}: cannot be read ({error.strerror})") from None

@@ -1,0 +1,61 @@
+"""The proxy's readiness check against storage servers that do not know PROBE, and under many requests."""
+
+import logging
+from contextlib import ExitStack
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from objstore.http.client.api import ConnectionPool
+from objstore.http.wsgi.readiness import ReadinessQuestion
+from objstore.peers.exchange import BackendCaller
+from objstore.proxy.readiness import service, survey
+from objstore.ring.model import Ring
+from objstore.runtime import green
+from tests.support.rings import make_ring
+from tests.support.http import running_server
+
+
+@pytest.fixture
+def check(monkeypatch):
+    """Returns a function that builds the service over three servers without PROBE, which give these HEAD statuses."""
+    monkeypatch.setattr(service, "CACHE_S", 3600)
+    monkeypatch.setattr(service, "_EVALUATE_AT_S", (60,))
+    monkeypatch.setattr(survey, "DEADLINE_S", 60)
+    with ExitStack() as stack:
+
+        def build(statuses, requests):
+            def app(environ, start_response):
+                requests.append(environ["REQUEST_METHOD"])
+                drive = int(environ["PATH_INFO"].split("/")[1].removeprefix("sd"))
+                start_response(f"{statuses[drive] if requests[-1] == 'HEAD' else 405} -", [("Content-Length", "0")])
+                return []
+
+            port, plain, pool = stack.enter_context(running_server(app)).port, make_ring(3), ConnectionPool()
+            stack.callback(pool.close)
+            ring = Ring(plain.header, plain.rows, [replace(device, port=port) for device in plain.devices])
+            place = SimpleNamespace(ring=ring, path="/0/absent", settings=SimpleNamespace(is_strong=True))
+            services = SimpleNamespace(
+                caller=BackendCaller(pool, 60, 60),
+                logger=logging.getLogger("test"),
+                cluster=SimpleNamespace(policies=SimpleNamespace(default=SimpleNamespace(index=0))),
+                **dict.fromkeys(("account_place", "container_place", "object_place"), lambda *_: place),
+            )
+            return service.ClusterReadiness(services)
+
+        yield build
+
+
+@pytest.mark.parametrize(("statuses", "is_ready"), [((404, 404, 507), True), ((404, 507, 500), False)])
+def test_servers_without_probe_are_checked_with_head(check, statuses, is_ready):
+    assert check(statuses, []).is_ready(ReadinessQuestion.WRITE) is is_ready
+
+
+def test_many_requests_share_one_survey(check):
+    requests = []
+    readiness = check((404, 404, 404), requests)
+    questions = [ReadinessQuestion.WRITE, ReadinessQuestion.READ] * 100
+    for _ in range(2):
+        assert all(task.join() for task in [green.spawn(readiness.is_ready, each) for each in questions])
+    assert requests.count("PROBE") == 9
