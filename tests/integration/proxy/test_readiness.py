@@ -13,8 +13,8 @@ from objstore.peers.exchange import BackendCaller
 from objstore.proxy.readiness import service, survey
 from objstore.ring.model import Ring
 from objstore.runtime import green
-from tests.support.rings import make_ring
 from tests.support.http import running_server
+from tests.support.rings import make_ring
 
 
 @pytest.fixture
