@@ -7,7 +7,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from objstore.cli.cluster import owner_key
+from objstore.cli.cluster import owner_key, tls_options
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -37,6 +37,7 @@ such as OBJSTORE_NODE_PORT for --node-port.
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_optional_directory(parser)
     add_plan_arguments(parser)
+    tls_options.add_arguments(parser)
     node = parser.add_argument_group("first node of a multi-machine cluster (instead of all nodes on this machine)")
     node.add_argument("--zone", default="", help="this node's failure domain, a word such as z1; requires --drives")
     node.add_argument(
@@ -141,6 +142,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             code=USAGE,
         )
     pair = owner_key.chosen_pair(terminal.environ)
+    tls_options.check(arguments)
     if arguments.zone:
         _make_first_node(directory, arguments, terminal)
     else:
@@ -148,6 +150,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     owner_key.store(directory, pair, terminal.environ)
     if arguments.console_port:
         console_file.make(directory, Fs(), arguments.console_port)
+    tls_options.apply(directory, arguments)
     if arguments.zone:
         return OK
     count, noun = (len(arguments.drives), "drive") if arguments.drives else (len(directory.node_names()), "node")

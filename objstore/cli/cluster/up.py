@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init, initial_buckets, owner_key
+from objstore.cli.cluster import init, initial_buckets, log_options, owner_key, tls_options
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.initial_buckets import BucketCreation, InitialBucket
@@ -66,10 +66,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME[:public],...",
         help="create these buckets if they are missing; anyone may read and list a public one",
     )
+    tls_options.add_arguments(parser)
+    log_options.add_arguments(parser)
     init.add_plan_arguments(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    tls_options.check(arguments)
+    with log_options.applied(arguments, directory_or_default(arguments, terminal.environ)):
+        return _run(arguments, terminal)
+
+
+def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = directory_or_default(arguments, terminal.environ)
     pair = owner_key.chosen_pair(terminal.environ)
     if not directory.exists:
@@ -89,6 +97,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     has_daemons, has_console = not arguments.no_daemons, not arguments.no_console
     if has_console:
         _make_console(directory, arguments.console_port, terminal)
+    tls_options.apply(directory, arguments)
     shows_key = arguments.show_key or terminal.shows_secrets
 
     def greet() -> None:
@@ -199,7 +208,8 @@ def supervise(
     supervisor = Supervisor(
         plan,
         SupervisorOptions(str(directory.root), _GRACE_S, run_directory=directory.run, hangup_stops=hangup_stops),
-        say=outcome.say,
+        # The supervisor also logs everything that it says.
+        say=(lambda text: None) if logs.is_streamed() else outcome.say,
         on_ready=ready,
         on_fork=lambda program: outcome.forked(),
     )
