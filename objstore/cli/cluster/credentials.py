@@ -40,10 +40,10 @@ def pairs_of(directory: ClusterDirectory, user: User) -> list[KeyPair]:
 
 
 def certificate_to_trust(server: ServerFile) -> str:
-    """Returns the path of the server's certificate if it is self-signed, and otherwise ""."""
+    """Returns the path of the server's certificate file if it includes its own root, and otherwise ""."""
     path = os.path.abspath(server.settings.cert_file)
     try:
-        certificate = x509.load_pem_x509_certificate(Path(path).read_bytes())
+        chain = x509.load_pem_x509_certificates(Path(path).read_bytes())
     except (OSError, ValueError):
         return ""
-    return path if certificate.issuer == certificate.subject else ""
+    return path if any(each.issuer == each.subject for each in chain) else ""
