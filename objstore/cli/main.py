@@ -31,6 +31,7 @@ COMMANDS = {
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
     "config": "check every configuration file of a cluster",
+    "bucket": "create, list and remove buckets; set their quota, versioning and public access",
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
     "rm": "delete objects, or containers with all their contents",
@@ -42,7 +43,9 @@ COMMANDS = {
     "access": "show a user's permissions on a container or an object, and the rule behind each",
     "share": "grant, list and revoke access to a container for other users or the public",
 }
-_OBJECT_COMMANDS = frozenset({"ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"})
+_OBJECT_COMMANDS = frozenset(
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"}
+)
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\

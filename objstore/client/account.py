@@ -11,13 +11,15 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
-from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.errors import ClientError, RequestRefused, Stopped
 from objstore.client.exchange import BytesBody, ReplayableBody
 from objstore.client.login import ApiResponse
 from objstore.client.session import Headers, Session
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus, is_success
 
+PUBLIC_READ_STATEMENT = "ObjstorePublicRead"
+"""The Sid of the policy statement with which `objstore bucket` lets anyone read all objects of a bucket."""
 _PAGE_ROWS = 10_000
 _REPORT = {"Accept": "application/json"}
 _BULK_LINES = 1000
@@ -116,6 +118,16 @@ class Account:
         """
         response = self.get(f"/{container}", {"access-of": name, "user": user, "limit": "1"})
         return _object(response, "this cluster does not support access reports")
+
+    def is_public_bucket(self, container: str) -> bool:
+        """Returns whether `objstore bucket` has made a container's objects public, as far as this user can tell."""
+        try:
+            rights = self.access(container, "", "").get("rights", ())
+        except Stopped:
+            raise
+        except ClientError:
+            return False
+        return any(each["is_allowed"] and PUBLIC_READ_STATEMENT in each["names"] for each in rights)
 
     def copy(self, source: str, to: str) -> str:
         """Copies an object on the server, and returns the ETag of the copy, or '' if it is not reported.

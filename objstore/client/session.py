@@ -58,6 +58,10 @@ class Session:
         self.retried = 0
 
     @property
+    def login(self) -> Login:
+        return self._login
+
+    @property
     def storage_url(self) -> str:
         """The URL of the account. Raises ClientError."""
         return self._authorized().url
@@ -108,6 +112,19 @@ class Session:
         """
         request = _Request("GET", path, path, {}, is_from_root=True)
         response, attempts = self._send_with_retries(request, _REFUSALS, self._retries, is_whole=True)
+        return ApiResponse(response.status, response.headers, response.body, attempts)
+
+    def request_signed(self, method: str, target: str, sign: Callable[[str], Headers], body: bytes) -> ApiResponse:
+        """Sends a request that has a signature instead of the token, for a quoted target at the endpoint's root.
+
+        sign: Returns the headers of each attempt, given the endpoint's host and port.
+
+        A permanent error response is returned too.
+        """
+        content = BytesBody(body) if body else None
+        request = _Request(method, target, target, {}, content, is_from_root=True, sign=sign)
+        also = _REFUSALS | {HTTPStatus.NOT_IMPLEMENTED}
+        response, attempts = self._send_with_retries(request, also, self._retries, is_whole=True)
         return ApiResponse(response.status, response.headers, response.body, attempts)
 
     def pause(self, seconds: float) -> None:
@@ -162,8 +179,8 @@ class Session:
         return min(PAUSE_MAX_S, seconds * 2)
 
     def _attempt(self, storage: StorageEndpoint, request: _Request, is_whole: bool) -> StreamingResponse:
-        headers = {**request.headers, "X-Auth-Token": storage.token}
         parts = urlsplit(storage.url)
+        headers = request.sign(parts.netloc) if request.sign else {**request.headers, "X-Auth-Token": storage.token}
         base = f"{parts.scheme}://{parts.netloc}" if request.is_from_root else storage.url
         response = exchange(self._connections, ApiRequest(request.method, base + request.target, headers), request.body)
         if is_whole or not is_success(response.status):
@@ -223,6 +240,7 @@ class _Request:
     headers: Headers
     body: ReplayableBody | None = None
     is_from_root: bool = False
+    sign: Callable[[str], Headers] | None = None
 
 
 def _query(query: Mapping[str, str] | None) -> str:

@@ -7,11 +7,13 @@ import io
 import re
 from collections.abc import Callable
 
-from objstore.cli.login import account_of
-from objstore.cli.terminal import FAILED, CommandError, Terminal
+from objstore.admin.buckets.s3_client import S3Client, S3Credentials
+from objstore.cli.login import account_of, environment
+from objstore.cli.terminal import FAILED, USAGE, CommandError, Terminal
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, Stopped
 from objstore.client.location import RemoteLocation, parse
+from objstore.client.login import PasswordV1
 
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -33,6 +35,33 @@ def with_account(arguments: argparse.Namespace, terminal: Terminal, run: Callabl
         raise CommandError(printable(str(error)), code=FAILED) from None
     finally:
         account.session.close()
+
+
+def with_s3(arguments: argparse.Namespace, terminal: Terminal, run: Callable[[S3Client], int]) -> int:
+    """Like with_account(), for a command that also sends S3 requests.
+
+    The name and the key of a built-in user are an S3 key pair. Other users give theirs in AWS's variables.
+    """
+    if arguments.account:
+        raise CommandError("--account does not apply to buckets; log in as a user of that account", code=USAGE)
+    environ = environment(terminal)
+    from_variables = S3Credentials(environ.get("AWS_ACCESS_KEY_ID", ""), environ.get("AWS_SECRET_ACCESS_KEY", ""))
+
+    def run_with_client(account: Account) -> int:
+        login = account.session.login
+        pairs = [S3Credentials(login.user, login.key)] if isinstance(login, PasswordV1) else []
+        # A signature cannot name an access key that contains white space.
+        return run(S3Client(account, [pair for pair in (*pairs, from_variables) if len(pair.key_id.split()) == 1]))
+
+    return with_account(arguments, terminal, run_with_client)
+
+
+def bucket_name(text: str) -> str:
+    """Parses the name of a bucket, as an argparse type. It may be written as s3://NAME/ or objstore:NAME."""
+    where = place(text.strip().removeprefix("s3://"))
+    if not where.container or where.name:
+        raise argparse.ArgumentTypeError(f"{text!r}: expected the name of a bucket, without an object or a folder")
+    return where.container
 
 
 def place(text: str) -> RemoteLocation:

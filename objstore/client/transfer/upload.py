@@ -71,10 +71,10 @@ class DestinationContainers:
         """
         with self._lock:
             if name not in self._known:
-                self._known[name] = self._head_or_create(name, self._known.get(like, {}))
+                self._known[name] = self._head_or_create(name, like)
             return self._known[name]
 
-    def _head_or_create(self, name: str, like: Mapping[str, str]) -> Mapping[str, str]:
+    def _head_or_create(self, name: str, like: str) -> Mapping[str, str]:
         try:
             headers = self._account.head(f"/{name}")
         except RequestRefused as error:
@@ -83,7 +83,10 @@ class DestinationContainers:
             headers = {}  # The container may be write-only. The PUT of the object will show that.
         if headers is not None:
             return headers
-        inherited = {key: like[key] for key in ("x-storage-policy", "x-container-read") if like.get(key)}
+        model = self._known.get(like, {})
+        inherited = {key: model[key] for key in ("x-storage-policy", "x-container-read") if model.get(key)}
+        if like and self._account.is_public_bucket(like):
+            inherited["x-container-read"] = ",".join(filter(None, (inherited.get("x-container-read"), ".r:*")))
         self._account.put(f"/{name}", headers=inherited)
         self.made.append(name)
         return self._account.head(f"/{name}") or {}

@@ -1,0 +1,147 @@
+"""Signed S3 requests for commands, on the connections and with the retries of the user's Swift API session.
+
+s3 = S3Client(account, [S3Credentials("test:ann", key)])
+s3.request("PUT", "photos", {"versioning": ""}, document("VersioningConfiguration", [("Status", "Enabled")]))
+rules = s3.read("photos", "lifecycle", absent="NoSuchLifecycleConfiguration")
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from urllib.parse import quote
+from xml.etree.ElementTree import Element
+
+from objstore.client.account import Account
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.login import ApiResponse
+from objstore.core.names import wsgi_of
+from objstore.http.status import is_success
+from objstore.s3.auth import signature_v4
+from objstore.s3.protocol.documents import parsed, text_in
+from objstore.s3.protocol.errors import S3Error
+
+_UNKNOWN_KEY = "InvalidAccessKeyId"
+_NO_KEY = "this login has no S3 access key; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of the same user"
+
+
+@dataclass(frozen=True, slots=True)
+class S3Credentials:
+    key_id: str
+    secret: str = field(repr=False)
+
+
+class S3Refused(RequestRefused):
+    """The cluster responded with an S3 error. `code` is the error's code, such as NoSuchBucket."""
+
+    def __init__(self, text: str, status: int, code: str, region: str = "") -> None:
+        super().__init__(text, status)
+        self.code = code
+        self.region = region
+
+
+class S3Client:
+    """The buckets of one account. Every method raises ClientError, whose subclass S3Refused carries the error code.
+
+    account: The same account in the Swift API, for what S3 has no request for, such as quotas.
+    """
+
+    def __init__(self, account: Account, credentials: Sequence[S3Credentials]) -> None:
+        """credentials: The key pairs to try. The first one that the cluster knows is used."""
+        self.account = account
+        self._credentials = list(credentials)
+        self._region = "us-east-1"
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str] | None = None,
+        body: bytes = b"",
+        headers: Mapping[str, str] | None = None,
+    ) -> ApiResponse:
+        """Sends a request and returns its successful response. path is the unquoted BUCKET or BUCKET/KEY."""
+        send = partial(self._send, method, path, query or {}, body, headers or {})
+        while self._credentials:
+            try:
+                return self._in_right_region(send)
+            except S3Refused as error:
+                if error.code != _UNKNOWN_KEY:
+                    raise
+                del self._credentials[0]
+        raise ClientError(_NO_KEY)
+
+    def read(self, bucket: str, subresource: str, *, absent: str = "") -> bytes | None:
+        """Returns a configuration of a bucket, or None if the cluster responds with the error code `absent`."""
+        try:
+            return self.request("GET", bucket, {subresource: ""}).body
+        except S3Refused as error:
+            if absent and error.code == absent:
+                return None
+            raise
+
+    def _in_right_region(self, send: partial[ApiResponse]) -> ApiResponse:
+        """Repeats a request once if the cluster checks regions and names another one."""
+        try:
+            return send()
+        except S3Refused as error:
+            if error.region in ("", self._region):
+                raise
+            self._region = error.region
+        return send()
+
+    def _send(
+        self, method: str, path: str, query: Mapping[str, str], body: bytes, headers: Mapping[str, str]
+    ) -> ApiResponse:
+        target = quote(f"/{path}")
+        parameters = "&".join(f"{quote(name, '')}={quote(value, '')}" for name, value in sorted(query.items()))
+        sent = {name.lower(): value for name, value in headers.items()}
+        sent["x-amz-content-sha256"] = hashlib.sha256(body).hexdigest()
+        if body:
+            sent["content-md5"] = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
+        sign = partial(self._signed_headers, method, target, parameters, sent)
+        response = self.account.session.request_signed(method, target + (f"?{parameters}" if query else ""), sign, body)
+        if not is_success(response.status):
+            raise _refusal(path, response)
+        return response
+
+    def _signed_headers(
+        self, method: str, target: str, parameters: str, headers: Mapping[str, str], host: str
+    ) -> dict[str, str]:
+        """Returns the headers together with Host and a signature of version 4."""
+        stamp, credentials = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), self._credentials[0]
+        signed = dict(sorted({**headers, "host": host, "x-amz-date": stamp}.items()))
+        claim = signature_v4.ClaimV4(credentials.key_id, stamp[:8], self._region, tuple(signed), "", stamp)
+        lines = "".join(f"{name}:{' '.join(value.split())}\n" for name, value in signed.items())
+        names = ";".join(signed)
+        canonical = "\n".join((method, target, parameters, lines, names, signed["x-amz-content-sha256"]))
+        text = signature_v4.string_to_sign(claim, wsgi_of(canonical))
+        signed["Host"] = signed.pop("host")
+        signed["Authorization"] = (
+            f"{signature_v4.ALGORITHM} Credential={claim.key_id}/{claim.scope}, SignedHeaders={names}, "
+            f"Signature={signature_v4.signature(credentials.secret, claim, text)}"
+        )
+        return signed
+
+
+def response_document(body: bytes, root: str) -> Element:
+    """Parses the XML of a response into elements without namespaces. Raises ClientError."""
+    try:
+        return parsed(body, root)
+    except S3Error:
+        raise ClientError(f"the cluster's response is not a valid {root} document") from None
+
+
+def _refusal(path: str, response: ApiResponse) -> S3Refused:
+    try:
+        error = parsed(response.body, "Error")
+    except S3Error:
+        text = f"{path}: status {response.status} without an S3 error; check that the cluster serves the S3 API"
+        return S3Refused(text, response.status, "")
+    code, message, region = (text_in(error, name) or "" for name in ("Code", "Message", "Region"))
+    where = "" if repr(path) in message else f"{path}: "
+    return S3Refused(f"{where}{message} ({code})", response.status, code, region)

@@ -1,0 +1,111 @@
+"""objstore bucket against the endpoint. The results are checked with independently signed S3 requests."""
+
+import http.client
+import json
+import uuid
+from contextlib import closing
+from urllib.parse import urlsplit
+
+import pytest
+
+from tests.functional.everyday import Commands
+from tests.s3.signing import Signer
+from tests.support.s3 import signed_headers
+
+pytestmark = pytest.mark.cluster
+
+
+@pytest.fixture(scope="module")
+def commands(endpoint):
+    url, users = endpoint
+    return Commands(url, *users["owner"])
+
+
+@pytest.fixture(scope="module")
+def s3(endpoint):
+    """Sends an S3 request as a user, or anonymously for None, and returns the status and the body."""
+    url, users = endpoint
+    host = urlsplit(url).netloc
+
+    def send(method, target, body=b"", *, user="owner"):
+        headers = signed_headers(Signer(*users[user]), host, method, target, body) if user else {}
+        with closing(http.client.HTTPConnection(host, timeout=60)) as connection:
+            connection.request(method, target, body, headers)
+            response = connection.getresponse()
+            return response.status, response.read()
+
+    return send
+
+
+@pytest.fixture
+def bucket(commands):
+    name = f"bucket-{uuid.uuid4().hex}"
+    assert commands.ok("bucket", "create", f"s3://{name}/").startswith(f"created the bucket {name}\n")
+    yield name
+    commands("bucket", "remove", name, "--force", "--yes")
+
+
+def test_settings_apply_to_s3_clients(commands, s3, bucket):
+    shown = json.loads(commands.ok("bucket", "create", bucket, "--quota", "1 KiB", "--versioning", "--json"))
+    assert shown == {"name": bucket, "objects": 0, "bytes": 0, "quota": 1024, "versioning": "on", "public": "no"}
+    assert bucket in [row["name"] for row in json.loads(commands.ok("bucket", "list", "--json"))]
+    assert b"BucketAlreadyExists" in s3("PUT", f"/{bucket}", user="stranger")[1]
+    assert b"<Status>Enabled<" in s3("GET", f"/{bucket}?versioning")[1]
+    assert b"quota is 1024 bytes" in s3("PUT", f"/{bucket}/big", b"x" * 2000)[1]
+
+    assert "quota       none\n" in commands.ok("bucket", "set", bucket, "--quota", "None", "--versioning", "OFF")
+    assert b"<Status>Suspended<" in s3("GET", f"/{bucket}?versioning")[1]
+    assert s3("PUT", f"/{bucket}/big", b"x" * 2000)[0] == 200
+
+
+def test_public_levels_replace_other_public_grants_and_keep_private_ones(commands, s3, bucket):
+    private = {"Effect": "Allow", "Principal": {"AWS": "white"}, "Action": "s3:GetObject"}
+    private["Resource"] = f"arn:aws:s3:::{bucket}/*"
+    public = {**private, "Principal": "*", "Resource": f"arn:aws:s3:::{bucket}/open/*"}
+    s3("PUT", f"/{bucket}?policy", json.dumps({"Version": "2012-10-17", "Statement": [private, public]}).encode())
+    s3("PUT", f"/{bucket}/a", b"a")
+    assert "public      custom" in commands.ok("bucket", "show", bucket)
+    commands.ok("share", "add", bucket, "--public", "--yes", "--to", "black:member")
+    for level, statuses in (("read", [200, 403, 403]), ("list", [200, 200, 403]), ("no", [403, 403, 403])):
+        assert json.loads(commands.ok("bucket", "set", bucket, "--public", level, "--json"))["public"] == level
+        requests = (("GET", f"/{bucket}/a"), ("GET", f"/{bucket}"), ("PUT", f"/{bucket}/b"))
+        assert [s3(*request, user=None)[0] for request in requests] == statuses
+    assert json.loads(s3("GET", f"/{bucket}?policy")[1])["Statement"] == [private]
+    assert s3("GET", f"/{bucket}/a", user="member") == (200, b"a")
+
+
+def test_segments_of_large_files_follow_the_public_level(commands, s3, bucket, tmp_path):
+    (tmp_path / "big").write_bytes(b"x" * 1_200_000)
+    commands.ok("bucket", "set", bucket, "--public")
+    commands.ok("cp", tmp_path / "big", f"objstore:{bucket}", "--segment-size", "1M")
+    assert s3("GET", f"/{bucket}/big", user=None) == (200, b"x" * 1_200_000)
+    commands.ok("bucket", "set", bucket, "--public", "no")
+    assert commands.ok("share", "list", f"{bucket}_segments") == "not shared\n"
+    commands.ok("rm", f"{bucket}/big")
+
+
+def test_remove_deletes_contents_only_when_forced_and_confirmed(commands, s3, bucket):
+    commands.ok("bucket", "set", bucket, "--versioning", "on")
+    for method, target in (("PUT", "a%20b%2B%01"), ("DELETE", "a%20b%2B%01"), ("POST", "open?uploads")):
+        assert s3(method, f"/{bucket}/{target}")[0] in (200, 204)
+    code, _, error = commands("bucket", "remove", bucket)
+    assert code == 1 and f"objstore bucket remove {bucket} --force" in error
+    assert commands("bucket", "remove", bucket, "--force")[0] == 2
+    assert json.loads(commands.ok("bucket", "remove", bucket, "--force", "--yes", "--json"))["deleted"] == 3
+    assert s3("HEAD", f"/{bucket}")[0] == 404
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "message"),
+    [
+        (["create", "Not_A_Bucket"], 1, "is not a valid bucket name"),
+        (["set", "absent", "--quota", "1G"], 1, "there is no bucket absent"),
+        (["set", "absent"], 2, "needs one of --quota"),
+        (["show"], 2, "needs the name of a bucket"),
+        (["show", "absent", "--public"], 2, "--public applies only to"),
+        (["list", "--account", "AUTH_white"], 2, "--account does not apply"),
+    ],
+)
+def test_errors_name_their_cause(commands, words, code, message):
+    found, _, error = commands("bucket", *words)
+    assert found == code and message in error
