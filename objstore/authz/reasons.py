@@ -18,6 +18,7 @@ NO_RULE: AccessReason = ("no_rule", ())
 NO_LOGIN: AccessReason = ("no_login", ())
 ACCOUNT_ADMIN, ACCOUNT_READ_WRITE, ACCOUNT_READ_ONLY = "account_admin", "account_read_write", "account_read_only"
 CONTAINER_LIST = "container_list"
+USER_GRANT = "user_grant"
 POLICY = "policy"
 BUCKET_ACL, OBJECT_ACL = "bucket_acl", "object_acl"
 PUBLIC_ACCESS_BLOCK = "public_access_block"
@@ -33,6 +34,7 @@ _TEXTS = {
     ACCOUNT_READ_WRITE: "the account's ACL, read-write: {}",
     ACCOUNT_READ_ONLY: "the account's ACL, read-only: {}",
     CONTAINER_LIST: "the container's ACL: {}",
+    USER_GRANT: "the user's own rights: {}",
     POLICY: "the bucket's policy: {}",
     BUCKET_ACL: "the bucket's ACL: {}",
     OBJECT_ACL: "the object's own ACL: {}",

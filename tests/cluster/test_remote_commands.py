@@ -33,7 +33,11 @@ def log(cluster):
 
 
 def test_a_user_is_made_changed_and_removed(cluster, run):
-    assert run("user", "add", "DIR", "photos:bob", "--key", "one", "--no-groups") == (0, "", "")
+    assert run("user", "add", "DIR", "photos:bob", "--key", "one", "--no-groups") == (
+        0,
+        "",
+        "added photos:bob: access only through ACLs and policies\n",
+    )
     assert run("user", "groups", "DIR", "photos:bob", "--group", ".admin") == (0, "", "")
     assert "photos:bob  .admin\n" in run("user", "list", "DIR")[1]
     code, output, _ = run("user", "passwd", "DIR", "photos:bob", "--secrets")

@@ -5,21 +5,27 @@ from __future__ import annotations
 import argparse
 import getpass
 import json
+import shlex
 
 from objstore.admin.journal import current_author
 from objstore.admin.remote.users import RemoteUsers
 from objstore.admin.users.operations import AnyUsers, LocalUsers, new_key
 from objstore.admin.users.user_file import NewUser, UserError, parse_name
-from objstore.cli.cluster import access_keys
+from objstore.authz.bucket_grants import READ, WRITE, granted_buckets
+from objstore.cli.cluster import access_keys, user_rights
 from objstore.cli.cluster.access_keys import report_missed_nodes, require_visible_output
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
 from objstore.cli.cluster.console_login import console_of
+from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.core.errors import LockTimeout
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.middleware.auth.tempauth.users import ADMIN
 
 EXAMPLE = """\
 example:
+  objstore user add ~/cluster app --read logs --write photos  add a user for these buckets, and show the S3 key pair
+  objstore user groups ~/cluster app --read photos            replace the user's rights
   objstore user add ~/cluster photos:alice                    add an administrator of the account AUTH_photos
   objstore user add ~/cluster photos:bob --no-groups          add a user who has access only through ACLs
   objstore user groups ~/cluster photos:bob --group .admin    make the user an owner of the account
@@ -41,7 +47,7 @@ _ACTIONS = ("add", "list", "groups", "passwd", "remove", "key", "push", "rotate-
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=_ACTIONS)
     add_cluster(parser)
-    user_help = "the user; for revoke-key and secret: the ID of an access key"
+    user_help = "the user (ACCOUNT: is optional with --read or --write); for revoke-key and secret: an access key ID"
     parser.add_argument("user", metavar="ACCOUNT:USER", nargs="?", help=user_help)
     parser.add_argument("--key", help="add, passwd: the key (default: prompt for one or generate one)")
     parser.add_argument(
@@ -50,6 +56,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--no-groups", action="store_const", const=[], dest="groups", help="add, groups: no group at all"
     )
+    user_rights.add_arguments(parser)
     parser.add_argument("--name", help="add-key: a label for the access key")
     parser.add_argument("--expires", metavar="WHEN", help="add-key: 90d, 12h, 2027-01-31 (default: never)")
     parser.add_argument("--drop-old", action="store_true", help="rotate-tokens: invalidate all existing tokens")
@@ -57,7 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--secrets", action="store_true", help="print new keys and secrets even if the output is not a terminal"
     )
     parser.add_argument(
-        "--json", action="store_true", help="list, list-keys: print a JSON list; add-key: print a JSON object"
+        "--json", action="store_true", help="list, list-keys: print a JSON list; add, add-key: print a JSON object"
     )
 
 
@@ -71,7 +78,10 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> int:
+    groups = user_rights.requested_groups(arguments)
     try:
+        if arguments.user and ":" not in arguments.user and arguments.action not in ("revoke-key", "secret"):
+            arguments.user = _full_name(arguments, users)
         if arguments.action in access_keys.ACTIONS:
             return access_keys.run(arguments, terminal, users)
         if arguments.action == "rotate-tokens":
@@ -85,9 +95,82 @@ def _run(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers) -> 
         if arguments.action == "key":
             terminal.say(users.key(account, name))
             return OK
+        if arguments.action == "add":
+            user = NewUser(account, name, arguments.key or new_key(), (ADMIN,) if groups is None else groups)
+            return report_missed_nodes(_add(user, users, arguments, terminal), terminal)
+        if arguments.action == "groups":
+            if groups is None:
+                raise CommandError("objstore user groups needs --read, --write, --group or --no-groups", code=USAGE)
+            return report_missed_nodes(users.change_groups(account, name, groups), terminal)
         return report_missed_nodes(_change(arguments, terminal, users, account, name), terminal)
     except (UserError, LockTimeout) as error:
         raise CommandError(str(error), code=FAILED) from None
+
+
+def _full_name(arguments: argparse.Namespace, users: AnyUsers) -> str:
+    """Completes a name that has no account, or returns it unchanged. Raises UserError if it is ambiguous.
+
+    A new user joins the account of the first user, whose buckets the other commands manage by default. That requires
+    --read or --write, so that a short name never creates an administrator of existing data.
+    """
+    name: str = arguments.user
+    known = users.all()
+    if arguments.action == "add":
+        if not (known and (arguments.read or arguments.write)):
+            raise UserError(f"{name!r}: expected ACCOUNT:USER, or a name together with --read or --write")
+        return f"{known[0].account}:{name}"
+    found = [user.identity for user in known if user.name == name]
+    if len(found) > 1:
+        raise UserError(f"{name!r} names several users; use one of {', '.join(found)}")
+    return found[0] if found else name
+
+
+def _add(user: NewUser, users: AnyUsers, arguments: argparse.Namespace, terminal: Terminal) -> list[str]:
+    """Adds a user with all rights in one step, reports them, and returns messages about the nodes that missed it."""
+    granted, known = granted_buckets(user.groups), users.all()
+    require_visible_output(arguments, terminal, users, is_given=bool(arguments.key) and not granted)
+    if granted and all(each.account != user.account for each in known):
+        raise UserError(
+            f"there is no account {user.account}, and --read and --write apply to the buckets of the user's own "
+            f"account; use one of {', '.join(dict.fromkeys(each.account for each in known))}"
+        )
+    warnings = user_rights.warnings_for(user, known, users.directory, terminal) if isinstance(users, LocalUsers) else []
+    missed = users.add(user)
+    rights = printable(f"added {user}: {user_rights.describe_rights(user.account, user.groups)}")
+    # Without the newer options, standard output has only the key, which scripts may read.
+    print(rights, file=terminal.stdout if granted and not arguments.json else terminal.stderr, flush=True)
+    for warning in warnings:
+        terminal.report_problem(printable(warning))
+    pair, also_missed = _first_access_key(user, users) if granted else (None, [])
+    if arguments.json:
+        terminal.say(json.dumps(_new_user_to_json(user, pair, has_secrets=arguments.secrets), indent=2))
+    elif pair is not None:
+        is_shown = terminal.shows_secrets or arguments.secrets
+        hint = f"not shown in a pipe; run: {shlex.join(['objstore', 'user', 'secret', users.where, pair.id])}"
+        terminal.say(f"access key  {pair.id}\nsecret key  {pair.secret if is_shown else hint}")
+    elif arguments.key is None:
+        _show_key(user, users, arguments, terminal)
+    return list(dict.fromkeys([*missed, *also_missed]))
+
+
+def _first_access_key(user: NewUser, users: AnyUsers) -> tuple[KeyPair, list[str]]:
+    """Returns a new user's default key pair. A console does not reveal that one, so another is created there."""
+    own = [pair for pair in users.access_keys() if pair.identity == str(user)] if users.can_reveal_keys else []
+    return (own[0], []) if own else users.add_access_key(str(user), None, "")
+
+
+def _new_user_to_json(user: NewUser, pair: KeyPair | None, *, has_secrets: bool) -> dict[str, object]:
+    granted = granted_buckets(user.groups)
+    found: dict[str, object] = {
+        "account": user.account,
+        "user": user.name,
+        "groups": list(user.groups),
+        "read": [bucket for bucket, kind in granted.items() if kind == READ],
+        "write": [bucket for bucket, kind in granted.items() if kind == WRITE],
+    }
+    if pair is not None:
+        found |= {"access_key": pair.id} | ({"secret_key": pair.secret} if has_secrets else {})
+    return found | ({"key": user.key} if has_secrets else {})
 
 
 def _rotate_tokens(users: AnyUsers, terminal: Terminal, *, drop_old: bool) -> int:
@@ -108,18 +191,7 @@ def _change(arguments: argparse.Namespace, terminal: Terminal, users: AnyUsers, 
         return users.push(account, name)
     if arguments.action == "remove":
         return users.remove(account, name)
-    if arguments.action == "groups":
-        if arguments.groups is None:
-            raise CommandError("objstore user groups needs one or more --group options, or --no-groups", code=USAGE)
-        return users.change_groups(account, name, tuple(arguments.groups))
-    if arguments.action == "add":
-        require_visible_output(arguments, terminal, users, is_given=bool(arguments.key))
-        groups = (ADMIN,) if arguments.groups is None else tuple(arguments.groups)
-        user = NewUser(account, name, arguments.key or new_key(), groups)
-        missed = users.add(user)
-        if arguments.key is None:
-            _show_key(user, users, arguments, terminal)
-        return missed
+
     require_visible_output(arguments, terminal, users, is_given=bool(arguments.key))
     # Check that the user exists before prompting for a key.
     users.find(account, name)

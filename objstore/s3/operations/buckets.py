@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from objstore.authz.bucket_grants import granted_buckets
+from objstore.authz.evaluation import denial_by_session
 from objstore.authz.operation import Permission
-from objstore.core.names import quoted
+from objstore.core.names import quoted, wsgi_of
+from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_swift_upload_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames
+from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import child_environ
 from objstore.s3.access.initial import new_bucket_headers
 from objstore.s3.access.settings import pieces_of
 from objstore.s3.actions import amend
-from objstore.s3.call import S3Call
+from objstore.s3.call import SOURCE, S3Call
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
@@ -39,6 +44,9 @@ def list_buckets(call: S3Call) -> Response:
     if response.status == HTTPStatus.NOT_FOUND:
         response.discard()
         rows = []
+    elif response.status == HTTPStatus.FORBIDDEN and (granted := _granted_names(call)):
+        response.discard()
+        rows = _rows_of(call, [name for name in granted if name.startswith(prefix) and name > marker])
     elif not response.is_success:
         raise call.failure(response)
     else:
@@ -59,6 +67,32 @@ def list_buckets(call: S3Call) -> Response:
     if prefix:
         content.append(("Prefix", prefix))
     return Response(HTTPStatus.OK, {"content-type": XML}, document("ListAllMyBucketsResult", content))
+
+
+def _granted_names(call: S3Call) -> list[str]:
+    """Returns the sorted names of the buckets in which the signer has own rights, unless a session forbids listing."""
+    assert call.signed is not None
+    key = call.signed.key
+    if key.session is not None and key.session.policy is not None:
+        listing = child_environ(call.environ, "GET", wsgi_of(f"/v1/{key.account}"), source=SOURCE)
+        if denial_by_session(Request(listing), key.session.policy) is not None:
+            return []
+    return list(granted_buckets(call.environ.get(keys.REMOTE_USER, "").split(","), key.account))
+
+
+def _rows_of(call: S3Call, names: list[str]) -> list[dict[str, str]]:
+    """Returns rows like those of an account's listing, for the named buckets that exist. Raises S3Error."""
+    assert call.signed is not None
+    rows = []
+    for name in names:
+        response = call.subrequest("HEAD", bucket=name, account=call.signed.key.account, is_authorized=True)
+        if response.is_success:
+            created = Timestamp.parse(response.headers["x-timestamp"])
+            rows.append({"name": name, "last_modified": created.isoformat})
+        elif response.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
+            raise call.failure(response)
+        response.discard()
+    return rows
 
 
 def create(call: S3Call) -> Response:

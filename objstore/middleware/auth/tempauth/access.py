@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from objstore.authz import swift_acl
+from objstore.authz.bucket_grants import READ, WRITE, allowing_grant
 from objstore.authz.check import container_acl
 from objstore.authz.reasons import (
     ACCOUNT_ADMIN,
@@ -17,10 +18,12 @@ from objstore.authz.reasons import (
     ALL_ACCOUNTS,
     CONTAINER_LIST,
     READS_ALL_ACCOUNTS,
+    USER_GRANT,
     AccessReason,
 )
+from objstore.authz.request_parser import operation_of
 from objstore.core.names import ClientPath
-from objstore.http.wsgi.environ import INFO, OWNER, REMOTE_USER, Environ
+from objstore.http.wsgi.environ import INFO, OWNER, REMOTE_USER, S3_REQUEST, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.middleware.auth.reseller import ResellerPrefixes
@@ -51,6 +54,11 @@ class TempauthAccess:
         reason = self._reason_from_groups(request, path, prefix, groups)
         if reason is None and (entries := groups & container_acl(environ).groups):
             return CONTAINER_LIST, entries
+        if reason is None and path.container is not None and (READ in user or WRITE in user):
+            required = self._required[prefix]
+            grant = allowing_grant(groups, operation_of(environ), environ.get(S3_REQUEST))
+            if grant is not None and (not required or required in groups):
+                return USER_GRANT, (grant,)
         return reason
 
     def _reason_from_groups(

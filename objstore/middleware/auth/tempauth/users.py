@@ -3,7 +3,8 @@
     user_<account>_<user> = <key> [group ...] [storage_url]
     user64_<account in base64>_<user in base64> = ...       without padding; for names with spaces or underscores
 
-A word that contains :// is the storage URL. The groups .admin, .reseller_admin and .reseller_reader grant permissions.
+A word that contains :// is the storage URL. The groups .admin, .reseller_admin and .reseller_reader grant permissions,
+and so do .read:BUCKET and .write:BUCKET (authz/bucket_grants.py).
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from objstore.authz.bucket_grants import with_account
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.settings import SettingProblem
@@ -56,9 +58,10 @@ class User:
 
         These are the account, account:user, the configured groups and, for an admin, the storage account that it owns
         under each reseller prefix. With an empty prefix the account name is also a storage account, so only admins are
-        in that group.
+        in that group. Rights in named buckets apply to the storage account under the first prefix, as in the S3 API.
         """
-        groups = [self.account, self.identity, *(group for group in self.groups if group != ADMIN)]
+        own = next(iter(prefixes), "") + self.account
+        groups = [self.account, self.identity, *(with_account(group, own) for group in self.groups if group != ADMIN)]
         if not self.is_admin and "" in prefixes:
             groups.remove(self.account)
         if self.is_admin:
