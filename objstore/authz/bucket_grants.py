@@ -53,7 +53,7 @@ def granted_buckets(groups: Iterable[str], account: str | None = None) -> dict[s
 
     account: The account to select from the groups of REMOTE_USER, or None for the groups of a user's line.
     """
-    found, known = {}, tuple(groups)
+    found, known = dict[str, str](), tuple(groups)
     for prefix in PREFIXES:
         start = prefix if account is None else f"{prefix}{account}/"
         found |= {unquote(group.removeprefix(start)): prefix for group in known if group.startswith(start)}

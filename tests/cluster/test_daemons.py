@@ -63,7 +63,7 @@ def test_status_tells_how_the_last_pass_of_each_daemon_went(cluster):
 
     until(has_run, "the updater of n1 has had a pass")
     assert (done[0]["failures"], done[0]["is_complete"]) == (0, True)
-    code, output, _ = objstore("status", cluster.directory.root)
+    code, output, _ = objstore("status", cluster.directory.root, "--verbose")
     assert code in (0, 3) and "Health: " in output
     line = next(line for line in output.splitlines() if line.startswith("object-updater") and " n1 " in line)
     assert " s ago " in line

@@ -145,7 +145,7 @@ def test_a_removed_node_is_neither_reported_nor_started_until_it_gets_a_drive(tm
         cluster.kill_node("n3")
         assert objstore("node", "remove", root, "n3", "--lost", "--yes")[0] == 0
         assert running_nodes(cluster) == {"n1", "n2"}
-        assert "n3" not in objstore("status", root)[1]
+        assert "n3" not in objstore("status", root, "--verbose")[1]
 
         cluster.stop()
         shutil.rmtree(cluster.directory.nodes / "n3")
@@ -153,7 +153,7 @@ def test_a_removed_node_is_neither_reported_nor_started_until_it_gets_a_drive(tm
         (cluster.directory.etc / "n3" / "removed").unlink()
         cluster.start("--no-daemons")
         assert running_nodes(cluster) == {"n1", "n2"}
-        assert "n3" not in objstore("status", root)[1]
+        assert "n3" not in objstore("status", root, "--verbose")[1]
         assert list(check_drives(read_servers(cluster.directory))) == []
 
         code, _, error = objstore("drive", "add", root, "n3", "d1", "--zone", 3, "--yes")

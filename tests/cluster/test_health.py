@@ -28,13 +28,20 @@ def copies(found):
 def test_the_verdict_follows_the_nodes_that_answer(cluster):
     _, found = status(cluster)
     assert copies(found) == []
+    lines = objstore("status", cluster.directory.root)[1].splitlines()
+    assert len(lines) <= 15 and lines[0].startswith("Health: ") and "Nodes:    3 of 3 running" in lines
     cluster.kill_node("n2")
+    assert objstore("status", cluster.directory.root)[1].splitlines()[1:3] == [
+        "  Cause: node n2 is stopped",
+        f"    Fix: objstore node start {cluster.directory.root} n2",
+    ]
     code, found = status(cluster)
     assert (code, found["verdict"]) == (3, "DEGRADED")
     assert "object ring: 64 partitions with 2 of 3 replicas available" in copies(found)
     cluster.kill_node("n3")
     code, found = status(cluster)
     assert (code, found["verdict"]) == (1, "DATA AT RISK")
+    assert found["requests"]["state"] == "failing"
     cluster.start_node("n2")
     cluster.start_node("n3")
     until(lambda: copies(status(cluster)[1]) == [], "every copy answers again")

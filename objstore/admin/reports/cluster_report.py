@@ -4,14 +4,22 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from objstore.admin.fan_out import NodeResponses, query_other_nodes
 from objstore.admin.reports.node_report import node_report, reason_to_json
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, health_problems, overall_health
+from objstore.cluster.health.diagnosis import cause_indexes, request_impact
+from objstore.cluster.health.rules import (
+    ClusterHealth,
+    ClusterSnapshot,
+    HealthProblem,
+    MissingReplicas,
+    health_problems,
+    overall_health,
+)
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.status.collect import available_replica_counts
@@ -38,7 +46,7 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `verdict`, `reasons`, `consistency` and `nodes`.
+    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency` and `nodes`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -59,9 +67,10 @@ def merge_reports(
     nodes."""
     here = Fields(mine, "status")
     found = list(_reasons(here))
+    copies = _missing_copies(directory, [here, *others.good.values()])
     if others.good:
         found = [finding for finding in found if finding.reason.what != "copies"]
-        found += _missing_copies(directory, [here, *others.good.values()])
+        found += [_finding_here(reason, directory) for reason in health_problems(ClusterSnapshot(copies=copies), 0)]
     for machine, report in others.good.items():
         found += [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
     found += [
@@ -78,10 +87,13 @@ def merge_reports(
         for name, problem in others.problems.items()
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
+    reasons = [finding.reason for finding in found]
     return {
-        "verdict": overall_health(finding.reason for finding in found).value,
+        "verdict": overall_health(reasons).value,
+        "causes": cause_indexes(reasons),
+        "requests": asdict(request_impact(reasons, copies)),
         "reasons": [_to_json(finding) for finding in found],
-        "consistency": consistency(directory, [finding.reason for finding in found]),
+        "consistency": consistency(directory, reasons),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
 
@@ -121,13 +133,15 @@ def _is_its_own(reason: HealthProblem, report: Fields) -> bool:
     return reason.what not in _CLUSTER_WIDE
 
 
-def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> Iterator[_Finding]:
+def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> tuple[MissingReplicas, ...]:
     """Counts missing replicas across all reports, because no single node sees the losses on the others."""
     lost = {each for report in reports for each in _lost(report)}
-    # Problems with the rings are already among the reasons.
-    with contextlib.suppress(DomainError, ConfigError, OSError):
-        copies = tuple(available_replica_counts(RingAdmin(directory).rings, lost, strong_rings(directory)))
-        yield from (_finding_here(reason, directory) for reason in health_problems(ClusterSnapshot(copies=copies), 0))
+    try:
+        return (
+            tuple(available_replica_counts(RingAdmin(directory).rings, lost, strong_rings(directory))) if lost else ()
+        )
+    except (DomainError, ConfigError, OSError):
+        return ()  # Problems with the rings are already among the reasons.
 
 
 def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:

@@ -13,6 +13,7 @@ from typing import Any
 from objstore.admin.reports.moves import Drive, left_to_move
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.diagnosis import STEPS
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.report import Status, cluster_status
@@ -22,26 +23,6 @@ from objstore.daemon import recon
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.process import control
 
-STEPS = {
-    "copies": "Restore the unresponsive nodes and drives, or replace the drive: objstore drive replace --help",
-    "node": "objstore node start {directory} {node}",
-    "process": "Check the logs in {directory}/log to see why the process exits.",
-    "disk": "Mount the drive again, or replace it: objstore drive replace --help",
-    "empty": "Check that the correct drive is mounted. Replication will fill it.",
-    "votes": "Keep the other nodes running until the backfill has finished.",
-    "near-full": "Add a drive: objstore drive add --help",
-    "full": "Add a drive: objstore drive add --help",
-    "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
-    "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
-    "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
-    "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
-    "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
-    "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
-    "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
-    "ring": "Copy the current ring file to that node.",
-    "unknown": "objstore doctor {directory}",
-}
-"""The suggested fix for each kind of reason (HealthProblem.what)."""
 MOVES_S = 1.0
 """The deadline for listing the partitions of all drives, so that a stalled drive does not block the rest of the
 report."""

@@ -1,4 +1,4 @@
-"""objstore status DIR: shows the cluster's health with its reasons, all processes, and each daemon's last pass."""
+"""objstore status DIR: shows the cluster's health with its causes, and on request all processes and daemons."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from typing import Any
 
 from objstore.admin.reports.request_history import cluster_day, request_day
 from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
+from objstore.cli.cluster.status_summary import inventory_lines, verdict_lines
 from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -24,6 +25,7 @@ from objstore.runtime.process.expendable import result_of
 
 EXAMPLE = """\
 example:
+  objstore status ~/cluster --verbose      also list all problems, processes and daemons
   objstore status ~/cluster --json
   objstore status ~/cluster --watch
   objstore status ~/cluster --requests     show hourly request statistics of this node's proxy
@@ -55,6 +57,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="SECONDS",
         help=f"refresh at this interval until Ctrl-C (default: {WATCH_S:g})",
     )
+    parser.add_argument("-v", "--verbose", action="store_true", help="also list all problems, processes and daemons")
     parser.add_argument("--requests", action="store_true", help="show requests, errors and bytes for the last 24 hours")
     parser.add_argument("--all", action="store_true", help="query and report on all nodes of the cluster")
 
@@ -125,9 +128,8 @@ def _day(directory: ClusterDirectory, *, is_whole: bool) -> tuple[Sequence[Mappi
 def _print_status(source: StatusSource, arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.requests:
         return _print_requests(source, terminal, arguments.json)
-    print_once = (
-        partial(print_cluster_status, source.cluster) if arguments.all else partial(print_node_status, source.node)
-    )
+    printer, fetch = (print_cluster_status, source.cluster) if arguments.all else (print_node_status, source.node)
+    print_once = partial(printer, fetch, is_verbose=arguments.verbose)
     if arguments.watch is None:
         return print_once(terminal, arguments.json)
     is_screen = terminal.stdout.isatty() and not arguments.json
@@ -179,7 +181,12 @@ def watch(again: Callable[[], int], pause: Callable[[], None]) -> int:
 
 
 def print_node_status(
-    node: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2
+    node: Callable[[], Mapping[str, Any]],
+    terminal: Terminal,
+    as_json: bool,
+    indent: int | None = 2,
+    *,
+    is_verbose: bool = False,
 ) -> int:
     """Prints the status of one directory's nodes and returns the exit code. `node` is StatusSource.node."""
     status = node()
@@ -187,21 +194,27 @@ def print_node_status(
     if as_json:
         terminal.say(json.dumps(status, indent=indent))
         return EXIT_CODES[worst]
-    terminal.say(f"{status['directory']}: {status['state']}")
+    for line in (*_summary_lines(status, is_verbose), f"{status['directory']}: {status['state']}"):
+        terminal.say(line)
+    if not is_verbose:
+        return EXIT_CODES[worst]
+    terminal.say()
     for line in table(status["processes"]):
         terminal.say(line)
     if status["daemons"]:
         terminal.say()
         for line in table([format_daemon_row(row, time.time()) for row in status["daemons"]], _DAEMON_COLUMNS):
             terminal.say(line)
-    terminal.say()
-    for line in (*_consistency_lines(status), *health_lines(worst, reasons_of(status))):
-        terminal.say(line)
     return EXIT_CODES[worst]
 
 
 def print_cluster_status(
-    cluster: Callable[[], Mapping[str, Any]], terminal: Terminal, as_json: bool, indent: int | None = 2
+    cluster: Callable[[], Mapping[str, Any]],
+    terminal: Terminal,
+    as_json: bool,
+    indent: int | None = 2,
+    *,
+    is_verbose: bool = False,
 ) -> int:
     """Prints the status of all nodes, as in the console, and returns the exit code.
 
@@ -212,12 +225,17 @@ def print_cluster_status(
     if as_json:
         terminal.say(json.dumps(found, indent=indent))
         return EXIT_CODES[worst]
+    for line in (*_summary_lines(found, is_verbose), ""):
+        terminal.say(line)
     for line in table([_drive_row(node, drive) for node in found["nodes"] for drive in node["drives"]], _DRIVE_COLUMNS):
         terminal.say(line)
-    terminal.say()
-    for line in (*_consistency_lines(found), *health_lines(worst, reasons_of(found))):
-        terminal.say(line)
     return EXIT_CODES[worst]
+
+
+def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
+    problems = reasons_of(found)
+    verdict = health_lines(ClusterHealth(found["verdict"]), problems) if is_verbose else verdict_lines(found, problems)
+    return [*verdict, *inventory_lines(found), *_consistency_lines(found)]
 
 
 def reasons_of(found: Mapping[str, Any]) -> list[HealthProblem]:
@@ -236,10 +254,7 @@ def _consistency_lines(found: Mapping[str, Any]) -> list[str]:
 
 
 def health_lines(worst: ClusterHealth, found: Sequence[HealthProblem]) -> list[str]:
-    """Returns the lines with the health and its first reasons.
-
-    They are printed last, where the operator looks first.
-    """
+    """Returns the lines with the health and its first reasons, consequences included."""
     assurance = ". No data is known to be at risk." if worst is ClusterHealth.DEGRADED else ""
     lines = [f"Health: {worst.value}{assurance}"]
     lines += [

@@ -25,7 +25,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
     if mount_check and not os.path.ismount(path):
         return DriveSnapshot(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
     try:
-        status = os.statvfs(path)
+        status, file_system = os.statvfs(path), os.stat(path).st_dev
         pending, is_bound_reached, oldest_s = count_async_pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
     except OSError as error:
@@ -40,6 +40,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
         pending=pending,
         is_bound_reached=is_bound_reached,
         pending_oldest_s=oldest_s,
+        file_system=file_system,
     )
 
 

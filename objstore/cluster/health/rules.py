@@ -101,6 +101,7 @@ class DriveSnapshot:
     pending_oldest_s: The time at which the oldest async pending was written.
     is_drained: Whether the drive has no weight in any ring.
     voteless: The number of partitions of all kinds for which it is not in sync yet (consistency/sync_state.py).
+    file_system: The device number of its file system, which several drives may share, or None if it is unknown.
     """
 
     node: str
@@ -115,6 +116,11 @@ class DriveSnapshot:
     pending_oldest_s: float | None = None
     is_drained: bool = False
     voteless: int = 0
+    file_system: int | None = None
+
+    @property
+    def used_share(self) -> float:
+        return 1 - self.avail / self.size if self.size else 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,11 +154,15 @@ class OtherNodes:
     digests: Ring digests, by node and then by ring file.
     unknown: A (node, message) pair for each thing that could not be determined.
     voteless: The number of partitions that are not in sync yet, by node.
+    count: The number of these nodes. Those that respond have an entry in `digests`.
+    unavailable: The names of the drives that cannot be used, by node.
     """
 
     digests: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     unknown: tuple[tuple[str, str], ...] = ()
     voteless: Mapping[str, int] = field(default_factory=dict)
+    count: int = 0
+    unavailable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +177,7 @@ class ClusterSnapshot:
     entries in `disks`.
     wrong_servers: A (node, message) pair for each address in the rings at which another server responds. The node is ""
     for an address on another machine.
+    writable: Like `copies`, but full drives count as unavailable too.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -179,6 +190,8 @@ class ClusterSnapshot:
     lost: frozenset[tuple[Address, str]] = frozenset()
     voteless: Mapping[str, int] = field(default_factory=dict)
     wrong_servers: tuple[tuple[str, str], ...] = ()
+    writable: tuple[MissingReplicas, ...] = ()
+    others: OtherNodes = field(default_factory=OtherNodes)
 
 
 def overall_health(found: Iterable[HealthProblem]) -> ClusterHealth:
@@ -264,7 +277,7 @@ def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem
     if disk.problem:
         yield _degraded("disk", disk.node, f"{where} is {disk.problem}")
         return
-    used = 1 - disk.avail / disk.size if disk.size else 0.0
+    used = disk.used_share
     if used >= FULL:
         yield _degraded("full", disk.node, f"{where} is full ({used:.1%} used) and refuses uploads; add drives")
     elif used >= NEAR_FULL:

@@ -18,6 +18,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.backfill import BackfillCounter
 from objstore.cluster.health.drive_state import inspect_drive
 from objstore.cluster.health.rules import (
+    FULL,
     ClusterSnapshot,
     DaemonSnapshot,
     DriveSnapshot,
@@ -99,12 +100,20 @@ def gather(
     unresponsive = [node for node in inspections if node not in found]
     lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
     node_at = {server.address: server.node for server in servers}
+    full = {
+        (server.address, disk.device)
+        for disk in disks
+        if disk.used_share >= FULL
+        for server in servers
+        if server.node == disk.node
+    }
+    own_rings, strong = next(iter(rings.values()), {}), strong_rings(directory)
     return ClusterSnapshot(
         process_facts,
         daemon_facts,
         disks,
         tuple(fact for each in found.values() for fact in each.replication),
-        tuple(available_replica_counts(next(iter(rings.values()), {}), lost, strong_rings(directory))),
+        tuple(available_replica_counts(own_rings, lost, strong)),
         _digests_by_ring({**{node: each.digests for node, each in found.items()}, **elsewhere.digests}),
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
@@ -114,6 +123,8 @@ def gather(
         lost,
         elsewhere.voteless,
         tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
+        tuple(available_replica_counts(own_rings, lost | full, strong)) if full else (),
+        elsewhere,
     )
 
 

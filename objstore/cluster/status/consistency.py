@@ -60,8 +60,8 @@ def consistency_lines(
         more = f" and {len(unaware) - _NAMED_AT_MOST} more" if len(unaware) > _NAMED_AT_MOST else ""
         named = ", ".join(map(format_address, unaware[:_NAMED_AT_MOST]))
         found.append(f"not guaranteed yet for replicas on servers of Swift or of an earlier release: {named}{more}")
-    if any(reason.what in ("ring", "votes") for reason in reasons):
-        found.append("after rings are copied by hand, not guaranteed until all nodes have them and are in sync")
+    if any(reason.what == "ring" for reason in reasons):
+        found.append("not guaranteed until all nodes have the same rings and are in sync")
     return found
 
 

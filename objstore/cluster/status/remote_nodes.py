@@ -40,7 +40,9 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
     voteless = {node.name: node.voteless for node in responsive}
     coordinator = client.members.holding
     where = f"{facts.holder} ({format_address((coordinator.ip, coordinator.agent_port))})"
-    return OtherNodes(digests, tuple(_unknown(facts, where)), voteless)
+    count = sum(node.name not in local for node in facts.nodes)
+    unavailable = {node.name: node.unavailable for node in responsive if node.unavailable}
+    return OtherNodes(digests, tuple(_unknown(facts, where)), voteless, count, unavailable)
 
 
 def _unknown(facts: ClusterView, where: str) -> Iterator[tuple[str, str]]:

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, request_impact
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, health_problems, overall_health
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
@@ -36,6 +37,38 @@ class Status:
     def verdict(self) -> ClusterHealth:
         return overall_health(self.reasons)
 
+    @property
+    def impact(self) -> RequestImpact:
+        facts = self.facts
+        proxies = [process.state for process in facts.processes if process.role == "proxy-server"]
+        found = request_impact(self.reasons, facts.copies, facts.writable, has_proxy=not proxies or "ready" in proxies)
+        if found.state == "served" and facts.others.unavailable:
+            return RequestImpact(
+                "uncertain", "Requests may be failing: other nodes have unavailable drives; see --all."
+            )
+        return found
+
+    @property
+    def totals(self) -> dict[str, int]:
+        """The capacity, nodes and drives of this machine. A file system with several drives is counted once."""
+        facts = self.facts
+        usable = [disk for disk in facts.disks if not disk.problem]
+        systems = {disk.file_system or (disk.node, disk.device): disk for disk in usable}.values()
+        servers = [process for process in facts.processes if process.node != "-"]
+        nodes = {process.node for process in servers}
+        down = {process.node for process in servers if process.state not in ("ready", "draining")}
+        stopped = nodes - {process.node for process in servers if process.state == "ready"}
+        return {
+            "size_bytes": sum(disk.size for disk in systems),
+            "free_bytes": sum(disk.avail for disk in systems),
+            "nodes": len(nodes),
+            "nodes_running": len(nodes - down),
+            "drives": len(facts.disks),
+            "drives_available": sum(disk.node not in stopped for disk in usable),
+            "other_nodes": facts.others.count,
+            "other_nodes_responding": len(facts.others.digests),
+        }
+
     def to_json(self) -> dict[str, Any]:
         """Returns the status as JSON values."""
         return {
@@ -43,6 +76,9 @@ class Status:
             "daemons": self.daemons,
             "verdict": self.verdict.value,
             "reasons": [asdict(reason) for reason in self.reasons],
+            "causes": cause_indexes(self.reasons),
+            "requests": asdict(self.impact),
+            "totals": self.totals,
         }
 
 

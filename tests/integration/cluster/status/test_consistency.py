@@ -24,8 +24,8 @@ SERVERS = [("10.0.0.1", port) for port in range(1, 8)]
         ("strong", {"gold": "available"}, [], "full", ["strong: ", "policy gold are available"]),
         ("available", {"gold": "strong"}, SERVERS[:1], "full", ["available: ", "gold are strong", ": 10.0.0.1:1"]),
         ("strong", {}, SERVERS, "full", ["strong: ", "10.0.0.1:5 and 2 more"]),
-        ("strong", {}, [], "ring", ["strong: ", "copied by hand"]),
-        ("strong", {}, [], "votes", ["strong: ", "are in sync"]),
+        ("strong", {}, [], "ring", ["strong: ", "the same rings"]),
+        ("strong", {}, [], "votes", ["strong: "]),
     ],
 )
 def test_sentences(chosen, by_policy, unaware, what, expected):

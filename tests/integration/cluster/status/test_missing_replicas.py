@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.admin.reports.cluster_report import _missing_copies
-from objstore.cluster.health.rules import ClusterHealth, health_problems
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, health_problems
 from objstore.cluster.local.servers import scan_servers
 from objstore.cluster.status.collect import gather
 from objstore.cluster.strict_json import Fields
@@ -43,4 +43,5 @@ def test_half_of_the_replicas_are_no_quorum_under_strong_consistency(cluster, of
 
     stopped = [each.address for each in servers if each.node in ("n3", "n4")]
     report = Fields({"lost": [{"ip": ip, "port": port, "drive": ""} for ip, port in stopped]}, "report")
-    assert rings_at_risk(finding.reason for finding in _missing_copies(cluster.directory, [report])) == at_risk
+    merged = ClusterSnapshot(copies=_missing_copies(cluster.directory, [report]))
+    assert rings_at_risk(health_problems(merged, 0)) == at_risk

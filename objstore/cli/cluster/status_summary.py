@@ -1,0 +1,65 @@
+"""The summary that `objstore status` prints first. Its length does not depend on the size of the cluster."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from objstore.cluster.health.diagnosis import STEPS, cause_indexes
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem
+from objstore.core.sizes import describe_size
+
+CAUSES_SHOWN = 5
+_WITH_ADVICE = ("node", "process", "full", "near-full", "ring")
+"""The kinds of problem whose text ends with general advice, which the suggested step replaces."""
+
+
+def verdict_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]) -> list[str]:
+    """Returns the health, its causes with the steps that help, and the effect on requests.
+
+    report: The result of status_json() or cluster_report(), possibly of an earlier release.
+    problems: Its parsed reasons.
+    """
+    health = ClusterHealth(report["verdict"])
+    lines = [
+        f"Health: {health.value}" + (". No data is known to be at risk." if health is ClusterHealth.DEGRADED else "")
+    ]
+    shown = cause_indexes(problems)[:CAUSES_SHOWN]
+    steps = [_step(report, report["reasons"][index]) for index in shown]
+    for place, index in enumerate(shown):
+        problem = problems[index]
+        lines.append(f"  Cause: {problem.text.rsplit('; ', 1)[0] if problem.what in _WITH_ADVICE else problem.text}")
+        if steps[place] and steps[place] not in steps[place + 1 : place + 2]:
+            lines.append(f"    Fix: {steps[place]}")
+    if "requests" in report and (problems or report["requests"]["state"] != "served"):
+        lines.append(f"  {report['requests']['text']}")
+    if len(problems) > len(shown):
+        lines.append(f"  --verbose lists {len(problems) - len(shown)} more, including the consequences.")
+    return lines
+
+
+def _step(report: Mapping[str, Any], reason: Mapping[str, str]) -> str:
+    if "step" in reason:
+        return reason["step"] + (f" (on node {reason['machine']})" if reason.get("machine") else "")
+    return STEPS.get(reason["what"], "").format(directory=shlex.quote(report["directory"]), node=reason["node"])
+
+
+def inventory_lines(report: Mapping[str, Any]) -> list[str]:
+    """Returns the lines about capacity, nodes and drives, or [] for a report of an earlier release."""
+    if "totals" not in report:
+        return []
+    totals = report["totals"]
+    size, free, others = totals["size_bytes"], totals["free_bytes"], totals["other_nodes"]
+    here = " on this machine" if others else ""
+    capacity = f"{describe_size(size - free)} of {describe_size(size)} used ({(size - free) / max(size, 1):.0%})"
+    lines = [
+        f"Capacity: {capacity}, {describe_size(free)} free{here}, before replication",
+        f"Nodes:    {totals['nodes_running']} of {totals['nodes']} running{here}",
+        f"Drives:   {totals['drives_available']} of {totals['drives']} available{here}",
+    ]
+    if others:
+        lines.append(
+            f"Other nodes: {totals['other_nodes_responding']} of {others} responding; --all shows their drives"
+        )
+    return lines

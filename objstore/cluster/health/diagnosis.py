@@ -1,0 +1,94 @@
+"""Reduces a list of health problems to their causes, and states the effect on requests. This module does no I/O.
+
+One failed drive also leaves partitions short of replicas, fails the passes of daemons and delays container updates.
+While there is such a failure, problems of those kinds count as its consequences.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas
+from objstore.consistency.quorum import required_replicas
+
+STEPS = {
+    "copies": "Restore the unresponsive nodes and drives, or replace the drive: objstore drive replace --help",
+    "node": "objstore node start {directory} {node}",
+    "process": "Check the logs in {directory}/log to see why the process exits.",
+    "disk": "Mount the drive again, or replace it: objstore drive replace --help",
+    "empty": "Check that the correct drive is mounted. Replication will fill it.",
+    "votes": "Keep the other nodes running until the backfill has finished.",
+    "near-full": "Add a drive: objstore drive add --help",
+    "full": "Add a drive: objstore drive add --help",
+    "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
+    "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
+    "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
+    "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
+    "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
+    "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
+    "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
+    "ring": "Copy the current ring file to that node.",
+    "unknown": "objstore doctor {directory}",
+}
+"""The suggested fix for each kind of reason (HealthProblem.what)."""
+_FAILURES = ("wrong-server", "disk", "node", "process", "full", "empty", "ring", "unknown")
+"""The kinds of problem that cause others, in the order in which they are shown."""
+_CONSEQUENCES = frozenset({"copies", "pass-failed", "handoffs", "async-pending", "votes"})
+
+
+@dataclass(frozen=True, slots=True)
+class RequestImpact:
+    """Whether clients' requests succeed. It is derived from the available replicas, not measured."""
+
+    state: Literal["served", "uncertain", "failing"]
+    text: str
+
+
+def cause_indexes(problems: Sequence[HealthProblem]) -> list[int]:
+    """Returns the positions of the problems that are not consequences of others, the most fundamental first."""
+
+    def rank(index: int) -> int:
+        problem = problems[index]
+        if problem.what in _FAILURES:
+            return _FAILURES.index(problem.what)
+        return -1 if problem.severity is ClusterHealth.DATA_AT_RISK else len(_FAILURES)
+
+    has_failure = any(problem.what in _FAILURES for problem in problems)
+    kept = (index for index, problem in enumerate(problems) if not (has_failure and problem.what in _CONSEQUENCES))
+    return sorted(kept, key=rank)
+
+
+def request_impact(
+    problems: Sequence[HealthProblem],
+    copies: Iterable[MissingReplicas],
+    writable: Iterable[MissingReplicas] | None = None,
+    *,
+    has_proxy: bool = True,
+) -> RequestImpact:
+    """Returns the effect of the problems on requests.
+
+    copies: The partitions with unavailable replicas.
+    writable: The same with full drives counted as unavailable, or None if that is not known.
+    has_proxy: False if a proxy is configured but none of its workers is ready.
+    """
+    kinds, known = {problem.what for problem in problems}, tuple(copies)
+    if not has_proxy:
+        return RequestImpact("failing", "Requests to this node are failing, because its proxy is not ready.")
+    if any(left < _needed(fact) for fact in known for left in fact.short):
+        return RequestImpact("failing", "Requests are failing (503) for the data that has too few available replicas.")
+    if any(left < _needed(fact) for fact in writable or () for left in fact.short):
+        return RequestImpact("failing", "Uploads that need the full drives are failing. Downloads are served.")
+    if kinds & {"unknown", "ring"}:
+        return RequestImpact("uncertain", "Requests may be failing: the state of some replicas is not known.")
+    if "full" in kinds and writable is None:
+        return RequestImpact("uncertain", "Uploads that need the full drives may be failing. Downloads are served.")
+    if "votes" in kinds and any(fact.is_strong for fact in (*known, *(writable or ()))):
+        return RequestImpact("uncertain", "Requests that depend on a backfilling replica may be failing.")
+    return RequestImpact("served", "Requests are served" + (" by the remaining replicas." if known else "."))
+
+
+def _needed(fact: MissingReplicas) -> int:
+    """Returns the primaries that a request needs. Without strong consistency, handoffs take the writes."""
+    return required_replicas(fact.expected, is_strong=True) if fact.is_strong else 1
