@@ -14,7 +14,7 @@ from typing import Any
 
 from objstore.admin.reports.request_history import cluster_day, request_day
 from objstore.cli.cluster.arguments import add_cluster, existing_directory, supervisor_response
-from objstore.cli.cluster.status_summary import inventory_lines, verdict_lines
+from objstore.cli.cluster.status_summary import diagnosis_lines, inventory_lines
 from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
@@ -234,7 +234,9 @@ def print_cluster_status(
 
 def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     problems = reasons_of(found)
-    verdict = health_lines(ClusterHealth(found["verdict"]), problems) if is_verbose else verdict_lines(found, problems)
+    verdict = (
+        health_lines(ClusterHealth(found["verdict"]), problems) if is_verbose else diagnosis_lines(found, problems)
+    )
     return [*verdict, *inventory_lines(found), *_consistency_lines(found)]
 
 

@@ -15,7 +15,7 @@ _WITH_ADVICE = ("node", "process", "full", "near-full", "ring")
 """The kinds of problem whose text ends with general advice, which the suggested step replaces."""
 
 
-def verdict_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]) -> list[str]:
+def diagnosis_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]) -> list[str]:
     """Returns the health, its causes with the steps that help, and the effect on requests.
 
     report: The result of status_json() or cluster_report(), possibly of an earlier release.
