@@ -6,6 +6,9 @@ it knows the applicable ACL.
 
 The user that a token names is looked up in the current configuration. Removing the user or changing their key
 invalidates the token immediately, and groups are never read from the token.
+
+The id and the secret of an access key can take the place of the user and the key. Such a token has the rights of the
+key's user, and it becomes invalid when the access key is revoked, changed or expires.
 """
 
 from __future__ import annotations
@@ -48,17 +51,25 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.middleware.auth.denial import claim, error_page, refusal, revoke_override, unauthorized
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, TempauthAccess
-from objstore.middleware.auth.tempauth.access_keys import KeyPairs, cluster_key, session_key
+from objstore.middleware.auth.tempauth.access_keys import KeyPair, KeyPairs, cluster_key, session_key
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.throttle import LoginThrottle
-from objstore.middleware.auth.tempauth.tokens import NAMED, TokenClaims, TokenKeys, claims_of
+from objstore.middleware.auth.tempauth.tokens import (
+    NAMED,
+    TokenClaims,
+    TokenKeys,
+    access_key_binding,
+    bound_access_key,
+    claims_of,
+)
 from objstore.middleware.auth.tempauth.users import LiveSection, SectionSource, User, UserStore
 
 _ACCESS_CONTROL = "HTTP_X_ACCOUNT_ACCESS_CONTROL"
 _REMOVE_ACCESS_CONTROL = "HTTP_X_REMOVE_ACCOUNT_ACCESS_CONTROL"
 _CORE_HEADER = "x-account-sysmeta-core-access-control"
 _CORE_KEY = "HTTP_X_ACCOUNT_SYSMETA_CORE_ACCESS_CONTROL"
-_TOKEN_HEADERS = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url")
+_USER_HEADER = "x-objstore-user"
+_TOKEN_HEADERS = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url", _USER_HEADER)
 _CACHED_TOKENS = 4096
 _RETRY_AFTER_S = 5
 
@@ -238,9 +249,17 @@ class Tempauth:
         member = self._member(claims.identity)
         if member is None:
             return None
-        if claims.binding:
-            return member.groups if hmac.compare_digest(claims.binding, member.user.binding) else None
-        return member.groups
+        if not claims.binding or hmac.compare_digest(claims.binding, member.user.binding):
+            return member.groups
+        return member.groups if self._has_valid_access_key(claims, now) else None
+
+    def _has_valid_access_key(self, claims: TokenClaims, now: float) -> bool:
+        """Returns whether the token was issued for an access key that is still valid, with the same secret."""
+        key_id = bound_access_key(claims.binding)
+        pair = None if key_id is None else self._pairs.find(key_id)
+        if pair is None or not pair.is_valid(now) or pair.identity != claims.identity:
+            return False
+        return hmac.compare_digest(claims.binding, access_key_binding(pair.id, pair.secret))
 
     def _member(self, identity: str, *, fresh: bool = False) -> _Member | None:
         """Returns the user with this account:user identity, or None. Raises UserDirectoryUnavailable."""
@@ -325,6 +344,9 @@ class Tempauth:
             key = environ.get("HTTP_X_AUTH_KEY") or environ.get("HTTP_X_STORAGE_PASS") or ""
             account, colon, user = name.partition(":")
             realm = [account] if colon else ["unknown"]
+            pair = self._pairs.find(text_of(name)) if _is_text(name) else None
+            if pair is not None:
+                return self._issue_for_access_key(environ, pair, key) or unauthorized(environ, realm)
         elif version == "v1" and rest.count("/") == 1 and rest.endswith("/auth"):
             account = rest.removesuffix("/auth")
             name, key = _credentials_of_account(environ, account)
@@ -336,7 +358,23 @@ class Tempauth:
         if not self._verify_key(environ, member, key):
             return unauthorized(environ, realm)
         assert member is not None
-        return self._token_response(environ, member)
+        return self._token_response(environ, member, member.user.binding)
+
+    def _issue_for_access_key(self, environ: Environ, pair: KeyPair, secret: str) -> Response | None:
+        """Returns a token that is bound to the access key, or None. Failures are throttled together with wrong keys."""
+        caller = environ.get("REMOTE_ADDR") or ""
+        self._throttle.wait(caller)
+        matches = hmac.compare_digest(pair.secret.encode(), secret.encode("latin-1", "replace"))
+        member = self._member(pair.identity, fresh=True) if matches and pair.is_valid(self._now()) else None
+        if member is None:
+            self._throttle.failed(caller)
+            return None
+        response = self._token_response(environ, member, access_key_binding(pair.id, pair.secret))
+        response.headers[_USER_HEADER] = quoted(member.user.identity)
+        if pair.until_s is not None:
+            left_s = min(int(response.headers["x-auth-token-expires"]), pair.until_s - int(self._now()))
+            response.headers["x-auth-token-expires"] = str(left_s)
+        return response
 
     def _verify_key(self, environ: Environ, member: _Member | None, key: str) -> bool:
         """Returns whether the key is the user's.
@@ -355,12 +393,12 @@ class Tempauth:
             self._throttle.failed(caller)
         return is_valid
 
-    def _token_response(self, environ: Environ, member: _Member) -> Response:
+    def _token_response(self, environ: Environ, member: _Member, binding: str) -> Response:
         fresh = environ.get("HTTP_X_AUTH_NEW_TOKEN", "").lower() in ("true", "1", "yes", "on", "t", "y")
         user = member.user
         # Code that reads a token treats the second group as the user.
         groups = ",".join(dict.fromkeys([user.account, user.identity, *member.groups.split(",")]))
-        bare, seconds = self._keys.issue(groups, user.binding, self._now(), fresh=fresh)
+        bare, seconds = self._keys.issue(groups, binding, self._now(), fresh=fresh)
         token = self._prefixes[0] + bare
         headers = {
             "content-type": HTML,

@@ -4,6 +4,9 @@
     AUTH_zftk<Fernet>    the same, deflated; used if that is shorter
     AUTH_tk<32 hex>      an opaque token, whose claims a Swift proxy has stored in memcached
 
+The binding of a token that was issued for an access key is `<id in hex>/<digest of the secret>`. A release that does
+not know this form refuses the token, because the binding is not the user's.
+
 A Fernet token (github.com/fernet/spec) is the base64url encoding of 0x80, an 8-byte time in seconds, a 16-byte IV, the
 AES-128-CBC ciphertext and a 32-byte HMAC-SHA256. The issue time is rounded down and the IV is derived from the content,
 so that a user who logs in again gets the same token from every worker.
@@ -45,6 +48,21 @@ class TokenClaims:
     identity: str
     binding: str
     expires: int
+
+
+def access_key_binding(key_id: str, secret: str) -> str:
+    """Returns the binding for an access key. It changes with the secret but does not reveal it."""
+    digest = hmac.digest(secret.encode("utf-8", "surrogateescape"), b"objstore token of an access key", "sha256")
+    return f"{key_id.encode('utf-8', 'surrogateescape').hex()}/{digest[:16].hex()}"
+
+
+def bound_access_key(binding: str) -> str | None:
+    """Returns the id of the access key that a binding names, or None if it names none."""
+    encoded, slash, _ = binding.partition("/")
+    try:
+        return bytes.fromhex(encoded).decode("utf-8", "surrogateescape") if slash else None
+    except ValueError:
+        return None
 
 
 def fernet_key(text: str) -> bytes:
