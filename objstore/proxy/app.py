@@ -53,6 +53,7 @@ from objstore.proxy.filter_services.small_objects import Collector, can_bypass_f
 from objstore.proxy.handlers import cors, discovery
 from objstore.proxy.handlers.access_report import AccessReports
 from objstore.proxy.handlers.accounts import AccountHandlers
+from objstore.proxy.handlers.bucket_summary import SHARED, SUMMARY, BucketSummaries
 from objstore.proxy.handlers.containers import ContainerHandlers
 from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from objstore.proxy.handlers.object_read import ObjectReads
@@ -105,6 +106,7 @@ class ProxyApp:
             "DELETE": accounts.delete,
         }
         self._reports = AccessReports(self.infos)
+        self._summaries = BucketSummaries(self.infos, self._bucket_names, accounts.read)
         self._read_container = containers.read
         self._containers: dict[str, Handler] = {
             "GET": self._get_container,
@@ -257,6 +259,8 @@ class ProxyApp:
         return ContainerCorsRules.of(self._cors, self.infos.container(environ, path.account, path.container).meta)
 
     def _get_container(self, request: Request, path: ClientPath) -> Response:
+        if self._summaries.is_requested(request, SUMMARY):
+            return self._summaries.summary(request, path)
         handler = self._reports.respond if self._reports.is_requested(request) else self._read_container
         return handler(request, path)
 
@@ -264,6 +268,8 @@ class ProxyApp:
         handler = handlers.get(request.method)
         if handler is None:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
+        if path.container is None and request.method == "GET" and self._summaries.is_requested(request, SHARED):
+            return self._summaries.shared(request, path)
         if handler not in self._self_authorizing:
             denied = denial(request)
             if denied is not None:

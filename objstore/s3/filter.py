@@ -2,7 +2,7 @@
 
 A request belongs to S3 if it has an S3 signature, a host name under storage_domain, or a path that begins with a bucket
 name. The filter executes it as subrequests to the rest of the pipeline, so both APIs see the same accounts, containers
-and objects. Other requests pass through, by way of sharing.py and swift_tags.py.
+and objects. Other requests pass through, by way of sharing.py, swift_tags.py and swift_subresources.py.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from objstore.s3.protocol.target import bucket_of_host, is_bucket_name, is_reser
 from objstore.s3.routes import check_headers, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
+from objstore.s3.swift_subresources import SwiftSubresources
 from objstore.s3.swift_tags import SwiftTags
 
 _SWIFT_PREFIX = "/v1/"
@@ -43,7 +44,7 @@ _NO_ROUTE = title(NO_ROUTE)
 class S3:
     def __init__(self, app: WSGIApp, settings: S3Settings, clock: Clock | None = None) -> None:
         self._app = app
-        self._swift_app = SwiftSharing(SwiftTags(app, settings))
+        self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
         self._settings = settings
         self._clock = clock or SystemClock()
         self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
@@ -161,7 +162,7 @@ def _shown_name(name: str) -> str:
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], WSGIApp]:
     settings = settings_for(S3Settings, global_conf, local_conf)
     if not settings.enabled:
-        return lambda app: SwiftTags(app, settings)
+        return lambda app: SwiftTags(SwiftSubresources(app, settings), settings)
     capabilities.register(
         "s3api",
         max_bucket_listing=settings.max_bucket_listing,

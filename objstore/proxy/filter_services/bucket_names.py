@@ -24,6 +24,7 @@ from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.services import Services
 from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.container_update import EMPTY_ETAG, ContainerUpdate
 
 ACCOUNT = ".buckets"
@@ -34,6 +35,9 @@ _KNOWN_MAX = 10_000
 _CREATION_S = 60.0
 """How long a claim is valid while its container does not exist yet."""
 _TRIES, _PAUSE_S = 40, 0.05
+_PLACES = tuple(f"names-{digit:x}" for digit in range(16))
+_LISTED_MAX, _LISTED_AT_ONCE = 2000, 4
+"""claimed() reads at most this many rows of each registry container, from this many containers at a time."""
 
 
 class _TooFew(DomainError):
@@ -92,6 +96,16 @@ class ClaimedNames:
         self._withdraw(bucket, account)
         self._changed(bucket)
 
+    def claimed(self, prefix: str, most: int, *, except_for: str) -> list[tuple[str, str]]:
+        """Returns the first claims of other accounts as (bucket, account). Their containers may no longer exist.
+
+        Raises DomainError if a registry container is unavailable.
+        """
+        query = f"prefix={quoted(prefix)}&limit={_LISTED_MAX}"
+        pages = bounded_map(_LISTED_AT_ONCE, lambda place: self._listing(place, query, is_majority=False), _PLACES)
+        claims = (name.partition("/")[::2] for rows in pages for name in rows)
+        return sorted(claim for claim in claims if claim[1] != except_for)[:most]
+
     def _still_holds(self, environ: Environ, bucket: str, owner: str | None) -> bool:
         """Returns whether a cached owner is still valid.
 
@@ -135,20 +149,23 @@ class ClaimedNames:
 
     def _claims(self, bucket: str, *, is_majority: bool = True) -> list[_Claim]:
         """Returns the claims that any responding replica has. Raises _TooFew."""
-        container = _place(bucket)
+        rows = self._listing(_place(bucket), f"prefix={quoted(bucket)}/", is_majority=is_majority)
+        return [_Claim(at, name.partition("/")[2]) for name, at in rows.items()]
+
+    def _listing(self, container: str, query: str, *, is_majority: bool) -> dict[str, str]:
+        """Returns the time of each row that any responding replica of a registry container has. Raises _TooFew."""
         ring = self._services.rings.container.current
         partition = ring.partition(self._services.cluster.secrets.digest(ACCOUNT, container))
         nodes = ring.members(partition)
-        path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&prefix={quoted(bucket)}/"
+        path = f"{quoted(f'/{partition}/{ACCOUNT}/{container}')}?format=json&{query}"
         responses = [reply for reply in self._calls.request_all(nodes, "GET", path) if isinstance(reply, Reply)]
         usable = [reply for reply in responses if reply.is_success or reply.status == 404]
         responded = {reply.node.index or 0 for reply in usable}
         if not usable or (is_majority and not replica_slots_of(nodes).is_majority(responded)):
-            raise _TooFew(f"{len(usable)} of {len(nodes)} servers responded to the lookup of bucket {bucket!r}")
-        rows = {
+            raise _TooFew(f"{len(usable)} of {len(nodes)} servers responded to the listing of {container} with {query}")
+        return {
             row["name"]: row["last_modified"] for reply in usable if reply.is_success for row in json.loads(reply.body)
         }
-        return [_Claim(at, name.partition("/")[2]) for name, at in rows.items()]
 
     def _valid_claims(self, environ: Environ, bucket: str, claims: list[_Claim]) -> list[_Claim]:
         """Returns the claims whose container exists or may still be created."""

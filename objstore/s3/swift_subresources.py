@@ -1,0 +1,92 @@
+"""S3's settings of buckets and objects, for clients that have a token instead of a signature, such as the console.
+
+    GET  /v1/ACCOUNT/CONTAINER?s3=policy                  runs GET /BUCKET?policy
+    POST /v1/ACCOUNT/CONTAINER?s3=policy&method=PUT       runs PUT /BUCKET?policy with the request's body
+    POST /v1/ACCOUNT/CONTAINER?s3=policy&method=DELETE    runs DELETE /BUCKET?policy
+
+`key` selects an object, and `versionId` one of its versions. The request runs S3's own operation and is authorized as
+that operation's action. Bodies, responses and errors have S3's format.
+
+Changes use POST, because a server without this feature would treat a PUT or DELETE as one of the container itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.s3.auth.authentication import payload_of
+from objstore.s3.call import S3Call
+from objstore.s3.failures import failure_response
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.target import S3Target
+from objstore.s3.routes import check_headers, operation_of
+from objstore.s3.settings import S3Settings
+
+PARAMETER = "s3"
+SETTINGS = frozenset(
+    {
+        "cors", "encryption", "legal-hold", "lifecycle", "notification", "object-lock", "ownershipControls", "policy",
+        "policyStatus", "publicAccessBlock", "replication", "retention", "tagging", "versioning", "website",
+    }
+)  # fmt: skip
+"""The available subresources. The others transfer data or need the identity of a signer."""
+_MARK = f"{PARAMETER}="
+_TOKEN = "HTTP_X_AUTH_TOKEN"
+
+
+class SwiftSubresources:
+    def __init__(self, app: WSGIApp, settings: S3Settings) -> None:
+        self._app = app
+        self._settings = settings
+
+    def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if _MARK not in environ.get("QUERY_STRING", "") or environ["REQUEST_METHOD"] not in ("GET", "POST"):
+            return self._app(environ, start_response)
+        query, path = Request(environ).query, client_path_of(environ)
+        if PARAMETER not in query or path is None or not (path.account and path.container) or path.obj is not None:
+            return self._app(environ, start_response)
+        try:
+            response = self._execute(environ, path.account, S3Target(path.container, query.get("key") or None), query)
+        except Exception as error:  # This is the request boundary, as in the filter.
+            response = failure_response(environ, error)
+        return response(environ, start_response)
+
+    def _execute(self, environ: Environ, account: str, target: S3Target, query: Mapping[str, str]) -> Response:
+        """Runs the S3 operation. Raises S3Error."""
+        token = environ.get(_TOKEN)
+        if not token:
+            raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
+        method = _method(environ, query)
+        s3_query = _s3_query(query)
+        operation = operation_of(method, target, s3_query)
+        environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
+        s3_environ = {**environ, "REQUEST_METHOD": method}
+        check_headers(s3_environ)
+
+        def with_token(child: Environ, start_response: StartResponse) -> Iterable[bytes]:
+            child[_TOKEN] = token  # S3Call.forward() drops the headers of the Swift API.
+            return self._app(child, start_response)
+
+        payload = payload_of(s3_environ, None)
+        return operation(S3Call(with_token, s3_environ, target, s3_query, None, payload, self._settings, account))
+
+
+def _method(environ: Environ, query: Mapping[str, str]) -> str:
+    """Returns the method of the S3 request. Raises S3Error."""
+    allowed = ("GET",) if environ["REQUEST_METHOD"] == "GET" else ("PUT", "DELETE")
+    method = query.get("method", "GET")
+    if method not in allowed:
+        raise S3Error("InvalidArgument", "Use GET to read a setting, or POST with method=PUT or method=DELETE.")
+    return method
+
+
+def _s3_query(query: Mapping[str, str]) -> dict[str, str]:
+    """Returns the query of the S3 request. Raises S3Error."""
+    name = query[PARAMETER]
+    if name not in SETTINGS:
+        raise S3Error("InvalidArgument", f"{PARAMETER} must be one of {', '.join(sorted(SETTINGS))}.")
+    return {name: ""} | ({"versionId": query["versionId"]} if "versionId" in query else {})
