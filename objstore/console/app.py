@@ -161,6 +161,8 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/cluster"): cluster.status,
     ("GET", "/api/v1/requests"): cluster.requests,
     ("GET", "/api/v1/requests/MINUTES"): cluster.requests,
+    ("GET", "/api/v1/traffic"): cluster.traffic,
+    ("GET", "/api/v1/totals"): cluster.totals,
     ("GET", "/api/v1/rings"): cluster.rings,
     ("GET", "/api/v1/processes"): cluster.processes,
     ("POST", "/api/v1/steps"): nodes.pause,

@@ -14,6 +14,7 @@ from functools import partial
 
 from objstore.admin.reports.node_report import node_report
 from objstore.admin.reports.request_history import day_report
+from objstore.admin.reports.stored_totals import totals_report
 from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import apply_access_keys, apply_user_change
 from objstore.cluster.agent import service
@@ -109,7 +110,11 @@ def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.S
             users=partial(apply_user_change, directory) if directory.has_proxy else None,
             token_keys=partial(token_keys.apply_key_change, directory) if directory.has_proxy else None,
             access_keys=partial(apply_access_keys, directory) if directory.has_proxy else None,
-            reports={"status": partial(node_report, directory), "requests": partial(day_report, directory)},
+            reports={
+                "status": partial(node_report, directory),
+                "requests": partial(day_report, directory),
+                "totals": partial(totals_report, directory),
+            },
         )
         tls = server_context(str(directory.etc / CERTIFICATE_FILE), str(directory.etc / KEY_FILE))
     except DomainError as error:

@@ -91,7 +91,7 @@ def operator(cluster, person):
     """Who administers the cluster, logged in."""
     person.opens(cluster.console_url)
     person.logs_in("cluster:admin", cluster.key("cluster:admin"))
-    person.follows("Cluster")
+    person.follows("Status")
     return person
 
 

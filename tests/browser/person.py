@@ -79,8 +79,8 @@ class Person:
         self.driver.refresh()
 
     def logs_in(self, user: str, key: str) -> None:
-        self.types("User", user)
-        self.types("Key", key)
+        self.types("Access key or user", user)
+        self.types("Secret key or password", key)
         self.presses("Log in")
         self.sees("Log out")
 
@@ -108,7 +108,7 @@ class Person:
         """Into a field, in place of what is there. A script puts in what no keyboard has."""
 
         def put() -> None:
-            field = self._one("input", label)
+            field = self._one("input, textarea", label)
             field.send_keys(Keys.CONTROL, "a", Keys.NULL, Keys.BACKSPACE)
             if text.isprintable() and all(ord(character) < 0x10000 for character in text):
                 field.send_keys(text)
@@ -123,6 +123,10 @@ class Person:
     def hits(self, key: str) -> None:
         """A key by its name, wherever the keyboard is."""
         ActionChains(self.driver).send_keys(getattr(Keys, key)).perform()
+
+    def keys_in(self, text: str) -> None:
+        """Types into whichever element has the keyboard focus."""
+        ActionChains(self.driver).send_keys(text).perform()
 
     def chooses(self, files: Sequence[Path], *, is_folder: bool = False) -> None:
         """In the window that the button to upload opens."""

@@ -27,7 +27,7 @@ from tests.support.cluster import Cluster, until
 
 SCREENS = ((360, 740), (1280, 800), (2560, 1300))
 DOC = Path(__file__).parents[2] / "doc" / "pictures"
-SHOWN = {"objects": 525, "cluster": 412, "requests": 760}
+SHOWN = {"buckets": 420, "objects": 560, "overview": 780, "cluster": 450, "requests": 760}
 """In DOC, each as <page>.png, and as high as what is on it."""
 _FILES = {
     "photos/2026/harbour.png": 0,
@@ -50,25 +50,37 @@ def main(folder: Path, wanted: Collection[str], take: Callable[[Person, Path, st
     with tempfile.TemporaryDirectory() as scratch:
         cluster = Cluster(Path(scratch, "cluster"), nodes=3, replicas=3, has_console=True)
         cluster.add_user("studio:ann", KEY, ".admin", ".reseller_admin")
+        for section, kind in (("container-updater", "container"), ("account-replicator", "account")):
+            cluster.configure(section, "interval", 2, kind=kind)
         driver = started(chromium, chromedriver, Path(scratch, "profile"))
         try:
             _serve_a_day(cluster.directory.request_history)
             with cluster:
                 _fill(cluster)
                 person = Person(driver, Path(scratch, "downloads"))
+                remaining = set(wanted)
                 for page, go in _pages(cluster, person, Path(scratch)).items():
                     go()
                     # What was pressed last is not under the mouse any more.
                     driver.execute_cdp_cmd("Input.dispatchMouseEvent", {"type": "mouseMoved", "x": 0, "y": 0})
                     if not wanted or page in wanted:
                         take(person, folder, page)
+                        person.fits(*SCREENS[1])
+                        remaining.discard(page)
+                        if wanted and not remaining:
+                            break
         finally:
             driver.quit()
 
 
 def _fill(cluster: Cluster) -> None:
-    for container in ("photos", "backups", "music"):
-        cluster.request("PUT", f"/{container}", headers={"X-Versions-Enabled": "true"}, user="studio:ann")
+    settings = {
+        "photos": {"X-Versions-Enabled": "true", "X-Container-Meta-Quota-Bytes": str(50 << 30)},
+        "backups": {"X-Versions-Enabled": "true"},
+        "music": {"X-Container-Read": ".r:*,.rlistings"},
+    }
+    for container, headers in settings.items():
+        cluster.request("PUT", f"/{container}", headers=headers, user="studio:ann")
     for name, size in _FILES.items():
         data = _png(640, 360) if name.endswith(".png") else b"A line of text, and another.\n" * (size // 29)
         cluster.request("PUT", f"/{name}", data, {"X-Object-Meta-Camera": "Pinhole"}, user="studio:ann")
@@ -101,16 +113,30 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.chooses([scratch / "notes.txt", scratch / "new.txt"])
         person.sees("Already exists.")
 
-    def containers() -> None:
+    def buckets() -> None:
         person.logs_in("studio:ann", KEY)
-        person.sees("photos")
+        until(lambda: cluster.objstore("status", cluster.directory.root)[0] == 0, "the cluster is healthy")
+        person.reloads()
+        for text in ("Quota 50 GiB", "Public", "Overview", "3 buckets"):
+            person.sees(text)
 
     def objects() -> None:
         person.follows("photos")
         until(lambda: "sunset.png" in person.names(), "objects are listed")
         person.sees_no("so far")
 
+    def selection() -> None:
+        for name in ("2026/", "notes.txt"):
+            person.ticks(f"Select {name}")
+        person.sees("2 items selected")
+
+    def policy() -> None:
+        person.presses("Clear the selection")
+        person.presses("Policy")
+        person.chooses_option("Add an example statement", "Anyone may download")
+
     def settings() -> None:
+        person.presses("Cancel")
         person.presses("Settings")
         person.ticks("Allow public read access")
         person.sees("swift post photos")
@@ -144,11 +170,16 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
             )
         person.sees("project=moon owner=ann")
 
-    def cluster_() -> None:
+    def overview() -> None:
         person.presses("Cancel uploads and close")
-        person.follows("Cluster")
-        person.sees("Nodes")
-        person.sees("d1")
+        person.follows("Overview")
+        for text in ("in 3 buckets", "Throughput", "d1"):
+            person.sees(text)
+        person.sees("12 MiB in 3 buckets")
+
+    def cluster_() -> None:
+        person.follows("Status")
+        person.sees("with data")
 
     def drive() -> None:
         person.presses("Drive n1/d1")
@@ -188,7 +219,7 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.presses("Close")
         person.presses("studio:ann")
         person.presses("Access")
-        person.types("Container or object", "photos/notes.txt")
+        person.types("Bucket or object", "photos/notes.txt")
         person.hits("TAB")
         person.sees("administers all accounts")
 
@@ -200,14 +231,17 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
 
     return {
         "login": lambda: person.opens(cluster.console_url),
-        "containers": containers,
+        "buckets": buckets,
         "objects": objects,
+        "selection": selection,
+        "policy": policy,
         "settings": settings,
         "object": object_,
         "share": share,
         "access": access,
         "tags": tags,
         "uploads": uploads,
+        "overview": overview,
         "cluster": cluster_,
         "drive": drive,
         "plan": plan,

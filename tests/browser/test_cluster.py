@@ -29,6 +29,7 @@ def test_others_do_not_see_that_there_is_such_a_page(owner):
     assert owner.runs("return [...document.querySelectorAll('a')].map((each) => each.textContent)") == [
         "Skip to the content",
         "objstore",
+        "Buckets",
     ]
 
 

@@ -94,7 +94,7 @@ def test_an_object_deletes_itself_and_keeps_what_is_known_of_it(owner, opens, as
 
 @pytest.mark.long
 def test_an_earlier_version_is_restored(owner, ask):
-    owner.presses("New container")
+    owner.presses("New bucket")
     owner.types("Name", "c")
     owner.ticks("Keep earlier versions of replaced and deleted objects")
     owner.presses("Create")

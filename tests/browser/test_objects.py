@@ -28,8 +28,8 @@ def test_up_says_where_the_console_is(cluster):
 
 def test_a_wrong_key_is_said_and_the_right_one_works(person, cluster):
     person.opens(cluster.console_url)
-    person.types("User", "admin:admin")
-    person.types("Key", "no key")
+    person.types("Access key or user", "admin:admin")
+    person.types("Secret key or password", "no key")
     person.presses("Log in")
     person.sees("Incorrect user or key.")
     person.logs_in("admin:admin", cluster.key())
@@ -45,7 +45,7 @@ def test_a_token_that_ends_leads_back_to_the_login(owner, user, cluster):
     def is_out():
         owner.reloads()
         # A page that is loaded still asks for what it shows.
-        until(lambda: re.search("No containers yet|Your session has ended", owner.page()), "an answer")
+        until(lambda: re.search("No buckets yet|Your session has ended", owner.page()), "an answer")
         return "Your session has ended" in owner.page()
 
     until(is_out, "the token is worth nothing any more")
@@ -53,8 +53,8 @@ def test_a_token_that_ends_leads_back_to_the_login(owner, user, cluster):
 
 def test_a_container_is_made_filled_and_deleted_by_its_name(owner, ask, tmp_path):
     (tmp_path / "cat.txt").write_text("meow")
-    owner.sees("No containers yet.")
-    owner.presses("New container")
+    owner.sees("No buckets yet.")
+    owner.presses("New bucket")
     owner.types("Name", "photos")
     owner.presses("Create")
     owner.follows("photos")
@@ -63,13 +63,13 @@ def test_a_container_is_made_filled_and_deleted_by_its_name(owner, ask, tmp_path
     owner.sees("1 of 1 file uploaded")
     assert ask("GET", "/photos/cat.txt")[::2] == (200, b"meow")
     until(lambda: owner.names() == ["cat.txt"], "it is listed")
-    owner.follows("Containers")
+    owner.follows("Buckets")
     owner.presses("Delete photos")
     owner.types("Type or paste its name to confirm", "photo")
     assert owner.runs("return document.querySelector('dialog [type=submit]').disabled")
     owner.types("Type or paste its name to confirm", "photos")
     owner.presses("Delete")
-    owner.sees("No containers yet.")
+    owner.sees("No buckets yet.")
     assert ask("HEAD", "/photos")[0] == 404
     assert owner.complaints() == []
 
@@ -85,7 +85,7 @@ def test_a_container_that_keeps_versions_is_deleted_with_them(owner, ask):
     def has_size():
         # An account learns late what its containers hold.
         owner.reloads()
-        until(lambda: "1 container" in owner.page(), "it is listed")
+        until(lambda: "1 bucket" in owner.page(), "it is listed")
         return "0 objects" not in owner.page()
 
     until(has_size, "its objects are counted")
@@ -93,7 +93,7 @@ def test_a_container_that_keeps_versions_is_deleted_with_them(owner, ask):
     owner.presses("Delete c")
     owner.types("Type or paste its name to confirm", "c")
     owner.presses("Delete")
-    owner.sees("No containers yet.")
+    owner.sees("No buckets yet.")
     assert ask("HEAD", "/c")[0] == 404
 
 
@@ -121,9 +121,9 @@ def test_a_folder_that_is_dropped_arrives_with_its_paths_and_replaces_nothing_un
 @pytest.mark.long
 def test_a_file_that_is_dropped_beside_a_container_does_not_take_the_place_of_the_page(owner, tmp_path):
     (tmp_path / "astray.txt").write_text("astray")
-    owner.sees("No containers yet.")
+    owner.sees("No buckets yet.")
     owner.drops([tmp_path / "astray.txt"])
-    owner.presses("New container")
+    owner.presses("New bucket")
     owner.sees("Keep earlier versions")
     assert "astray" not in owner.page() and len(owner.driver.window_handles) == 1
 
@@ -159,7 +159,7 @@ def test_names_are_text_and_mean_the_object_they_name(owner, ask):
 def test_what_goes_wrong_behind_a_button_is_said(owner, ask):
     ask("PUT", "/c")
     owner.reloads()
-    owner.sees("1 container")
+    owner.sees("1 bucket")
     assert ask("DELETE", "/c")[0] == 204
     owner.presses("Delete c")
     owner.sees("The item no longer exists.")

@@ -124,7 +124,7 @@ def test_what_a_user_may_do_in_another_account(operator, cluster):
     operator.presses(name)
     operator.presses("Access")
     operator.types("Account", "AUTH_admin")
-    operator.types("Container or object", "shared")
+    operator.types("Bucket or object", "shared")
     operator.hits("TAB")
     operator.sees(f"the container's ACL: {name}")
     operator.sees(f"objstore access shared {name} --account AUTH_admin")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import shlex
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -53,8 +54,25 @@ def node_report(directory: ClusterDirectory) -> dict[str, Any]:
     Raises control.NotRunning.
     """
     status = cluster_status(directory, control.send_command(directory.run, {"do": "status"}))
-    moves = call_with_timeout({"": lambda: _leaving(directory)}, MOVES_S)
-    return report(str(directory.root), status, moves.get("", {}), _errors(directory))
+    calls = {"leaving": lambda: _leaving(directory), "sharing": lambda: _sharing(directory, status.facts.disks)}
+    results = call_with_timeout(calls, MOVES_S)
+    found = report(str(directory.root), status, results.get("leaving", {}), _errors(directory))
+    for node in found["nodes"]:
+        for drive in node["drives"]:
+            drive["sharing"] = results.get("sharing", {}).get((node["name"], drive["name"]), 1)
+    return found
+
+
+def _sharing(directory: ClusterDirectory, disks: Iterable[DriveSnapshot]) -> Mapping[Drive, int]:
+    """Returns for each usable drive how many drives are on its file system, whose size must be counted only once."""
+    try:
+        roots = {server.node: server.devices for server in RingAdmin(directory).servers}
+        usable = ((disk.node, disk.device) for disk in disks if not disk.problem and disk.node in roots)
+        systems = {(node, drive): (roots[node] / drive).stat().st_dev for node, drive in usable}
+    except (DomainError, ConfigError, OSError):
+        return {}  # These problems are already among the reasons.
+    counts = Counter(systems.values())
+    return {drive: counts[system] for drive, system in systems.items()}
 
 
 def _errors(directory: ClusterDirectory) -> dict[Drive, int]:

@@ -11,6 +11,8 @@ from objstore.http.telemetry.request_history import MINUTES, HistoryInterval, Mi
 
 STEP = 5
 """The minutes per span in the reports that nodes exchange. Longer spans must be multiples of it."""
+RECENT_MINUTES = 60
+"""The most recent minutes, which nodes also exchange one by one."""
 RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together."""
 _SLOW = 0.99
@@ -41,15 +43,37 @@ def cluster_day(directory: ClusterDirectory, now_s: float, step: int) -> tuple[l
     return [_to_json(span) for span in merge_histories(days, now_s, step)], others.problems
 
 
+def cluster_hour(directory: ClusterDirectory, now_s: float) -> tuple[list[dict[str, Any]], dict[str, str]]:
+    """Returns the last RECENT_MINUTES in spans of one minute, as cluster_day() does for the day."""
+    from objstore.admin.fan_out import query_other_nodes
+
+    others = query_other_nodes(
+        directory, lambda client, node: _minutes_of(client.report(node, "requests")), RESPONSE_TIMEOUT_S
+    )
+    hours = [read(directory.request_history, now_s)[-RECENT_MINUTES:], *others.good.values()]
+    return [_to_json(span) for span in merge_histories(hours, now_s, 1)[-RECENT_MINUTES:]], others.problems
+
+
 def day_report(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns the report that this node sends to other nodes."""
-    spans = read(directory.request_history, time.time(), STEP)
-    return {"spans": [[span.began_s, span.minutes, *span.total.numbers] for span in spans if span.minutes]}
+    path, now_s = directory.request_history, time.time()
+    return {"spans": _rows(read(path, now_s, STEP)), "minutes": _rows(read(path, now_s)[-RECENT_MINUTES:])}
 
 
-def _spans_of(response: Fields) -> list[HistoryInterval]:
+def _rows(spans: list[HistoryInterval]) -> list[list[float]]:
+    return [[span.began_s, span.minutes, *span.total.numbers] for span in spans if span.minutes]
+
+
+def _minutes_of(response: Fields) -> list[HistoryInterval]:
+    """Parses the single minutes in the result of day_report(). Raises BadFields."""
+    if "minutes" not in response:
+        raise BadFields("the node runs an earlier release, which does not report single minutes")
+    return _spans_of(response, "minutes")
+
+
+def _spans_of(response: Fields, name: str = "spans") -> list[HistoryInterval]:
     """Parses the result of day_report(). Raises BadFields."""
-    spans = response.plain().get("spans")
+    spans = response.plain().get(name)
     try:
         return [
             # Adding to an empty Minute raises an error if the number of counters differs.

@@ -9,8 +9,9 @@ from dataclasses import asdict
 from typing import Any
 
 from objstore.admin.reports.cluster_report import cluster_report
-from objstore.admin.reports.request_history import STEP, cluster_day
+from objstore.admin.reports.request_history import STEP, cluster_day, cluster_hour
 from objstore.admin.reports.ring_report import ring_status, shares, steps_text
+from objstore.admin.reports.stored_totals import cluster_totals
 from objstore.admin.rings import RingAdmin
 from objstore.admin.supervisor import request_supervisor
 from objstore.cluster.agent.client import is_multi_node
@@ -34,7 +35,9 @@ def status(asked: AdminRequest) -> Mapping[str, Any]:
     steps = ""
     # The health problems already include errors in the rings and files.
     with contextlib.suppress(DomainError, ConfigError, OSError):
-        steps = steps_text(RingAdmin(asked.directory))
+        known = RingAdmin(asked.directory)
+        _add_assigned(found["nodes"], known)
+        steps = steps_text(known)
     leaving = {(node["name"], drive["name"]): drive["leaving"] for node in found["nodes"] for drive in node["drives"]}
     moving = {"partitions": sum(leaving.values()), "left_s": asked.pace.left_s(leaving), "steps": steps}
     return {
@@ -44,6 +47,24 @@ def status(asked: AdminRequest) -> Mapping[str, Any]:
         "moving": moving,
         **found,
     }
+
+
+def _add_assigned(nodes: list[dict[str, Any]], known: RingAdmin) -> None:
+    """Adds `assigned` to each drive: the partition replicas that each ring assigns to it, with or without data."""
+    drives = {(node["name"], drive["name"]): drive for node in nodes for drive in node["drives"]}
+    for name, ring in known.rings.items():
+        for share in shares(ring, known.nodes):
+            drives.get((share.node, share.drive), {}).setdefault("assigned", {})[name] = share.partitions
+
+
+def totals(asked: AdminRequest) -> Mapping[str, Any]:
+    """Returns the number of buckets, objects and bytes in all accounts."""
+    return cluster_totals(asked.directory)
+
+
+def traffic(asked: AdminRequest) -> Mapping[str, Any]:
+    """Returns the request statistics of all proxies for each minute of the last hour."""
+    return _spans(*cluster_hour(asked.directory, time.time()))
 
 
 def rings(asked: AdminRequest) -> Mapping[str, Any]:
@@ -66,5 +87,8 @@ def requests(asked: AdminRequest) -> Mapping[str, Any]:
     step = int(asked.name) if asked.name.isascii() and asked.name.isdigit() else STEP if not asked.name else 0
     if not step or step % STEP or MINUTES % step:
         raise BadFields(f"expected a multiple of {STEP} minutes that divides a day evenly")
-    spans, problems = cluster_day(asked.directory, time.time(), step)
+    return _spans(*cluster_day(asked.directory, time.time(), step))
+
+
+def _spans(spans: list[dict[str, Any]], problems: Mapping[str, str]) -> Mapping[str, Any]:
     return {"spans": spans, "notes": [f"Node {name} is not included: {problem}" for name, problem in problems.items()]}

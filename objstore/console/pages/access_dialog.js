@@ -1,6 +1,6 @@
 // The dialogs that show a user's effective permissions and the rule that decides each one.
 
-import { quoted } from "./administration.js";
+import { quoted } from "./commands.js";
 import { commandNote, openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
 
@@ -39,9 +39,9 @@ export function openAccess(account, container, name = "") {
 export function openAccessOf(own, user) {
     const plain = { autocomplete: "off", autocapitalize: "none", spellcheck: "false", dir: "auto", change: () => void show() };
     const account = element("input", { ...plain, value: own.name });
-    const place = element("input", { ...plain, placeholder: "container/object" });
+    const place = element("input", { ...plain, placeholder: "bucket/object" });
     const report = accessReport();
-    openDialog(`Permissions of ${user}`, element("label", {}, "Account", account), element("label", {}, "Container or object", place), report.node);
+    openDialog(`Permissions of ${user}`, element("label", {}, "Account", account), element("label", {}, "Bucket or object", place), report.node);
 
     async function show() {
         const [container, ...names] = place.value.split("/");

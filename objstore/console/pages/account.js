@@ -22,6 +22,13 @@ import { RequestError, fetchOk } from "./requests.js";
  *     slo_etag?: string}} VersionRow
  */
 
+/**
+ * A bucket's main settings, and the user's rights in it: "list", "read", "write" and "delete".
+ *
+ * @typedef {{rights: string[], is_owner: boolean, is_public: boolean, is_versioned: boolean, quota_bytes: number | null,
+ *     quota_count: number | null}} Summary
+ */
+
 const SESSION = "objstore.session";
 const PAGE_ROWS = 1000;
 const META = "x-object-meta-";
@@ -49,15 +56,16 @@ export async function storage() {
 /**
  * Throws RequestError.
  *
- * @param {string} user
- * @param {string} key
+ * @param {string} user a user as account:user, or an S3 access key
+ * @param {string} key the user's key, or the secret key
  * @returns {Promise<Session>}
  */
 export async function logIn(user, key) {
     const { endpoint } = await storage();
     const headers = { "X-Auth-User": wireText(user), "X-Auth-Key": wireText(key) };
     const response = await fetchOk(`${endpoint}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
-    return startSession(user, response.headers.get("x-auth-token") ?? "", response.headers.get("x-storage-url") ?? "");
+    const name = decodeURIComponent(response.headers.get("x-objstore-user") ?? "") || user;
+    return startSession(name, response.headers.get("x-auth-token") ?? "", response.headers.get("x-storage-url") ?? "");
 }
 
 /**
@@ -89,8 +97,10 @@ export class Account {
     /**
      * @param {Session} session
      * @param {() => void} expired called when the token is no longer valid
+     * @param {boolean} [isOwn] whether the user belongs to the account
      */
-    constructor(session, expired) {
+    constructor(session, expired, isOwn = true) {
+        this.isOwn = isOwn;
         this.session = session;
         this.expired = expired;
     }
@@ -99,10 +109,33 @@ export class Account {
         return decodeURIComponent(this.session.storageUrl.split("/").at(-1) ?? "");
     }
 
+    /** The name without the reseller prefix, as in user names. */
+    get shortName() {
+        return this.name.replace(/^[^_]*_(?=.)/, "");
+    }
+
     /** Returns another account, accessed as the same user. @param {string} name */
     other(name) {
         const storageUrl = new URL(encodeURIComponent(name), this.session.storageUrl).href;
-        return new Account({ ...this.session, storageUrl }, this.expired);
+        return new Account({ ...this.session, storageUrl }, this.expired, this.isOwn && name === this.name);
+    }
+
+    /**
+     * Returns the buckets in which the user has a right, except those that containers() returns.
+     *
+     * @param {string} prefix
+     * @returns {Promise<{buckets: {name: string, account: string}[], is_complete: boolean}>}
+     */
+    async shared(prefix) {
+        return (await this.ask("GET", "", { query: { "shared-buckets": "", prefix } })).json();
+    }
+
+    /**
+     * @param {string} container
+     * @returns {Promise<Summary>}
+     */
+    async summary(container) {
+        return (await this.ask("GET", container, { query: { "bucket-summary": "" } })).json();
     }
 
     /**
@@ -124,6 +157,23 @@ export class Account {
      */
     async objects(container, { prefix = "", marker = "", delimiter = "/" }) {
         return (await this.#listed(container, { prefix, marker, delimiter })).json();
+    }
+
+    /**
+     * Yields all objects whose names start with a prefix, page by page.
+     *
+     * @param {string} container
+     * @param {string} prefix
+     */
+    async *pagesBelow(container, prefix) {
+        for (let marker = ""; ;) {
+            const rows = /** @type {ObjectRow[]} */ (await this.objects(container, { prefix, marker, delimiter: "" }));
+            if (rows.length === 0) {
+                return;
+            }
+            yield rows;
+            marker = rows[rows.length - 1].name;
+        }
     }
 
     /**
@@ -202,12 +252,24 @@ export class Account {
     }
 
     /**
-     * Returns a container's size including earlier versions, or 0 if the proxy does not expose the header to pages.
+     * Returns a container's number of objects and its size including earlier versions, or null if the proxy does not
+     * expose these headers to pages.
      *
      * @param {string} container
      */
-    async bytesOf(container) {
-        return Number((await this.ask("HEAD", container)).headers.get("x-container-bytes-used"));
+    async usage(container) {
+        const { headers } = await this.ask("HEAD", container);
+        const [count, bytes] = [headers.get("x-container-object-count"), headers.get("x-container-bytes-used")];
+        return count === null || bytes === null ? null : { count: Number(count), bytes: Number(bytes) };
+    }
+
+    /**
+     * @param {string} container
+     * @param {string} name
+     * @param {AbortSignal} [signal]
+     */
+    async content(container, name, signal) {
+        return (await this.ask("GET", `${container}/${name}`, { signal })).blob();
     }
 
     /**
@@ -333,13 +395,13 @@ export class Account {
     /**
      * @param {string} method
      * @param {string} path as for urlOf()
-     * @param {{query?: Record<string, string>, headers?: Record<string, string>, body?: string}} [more]
+     * @param {{query?: Record<string, string>, headers?: Record<string, string>, body?: string | Blob, signal?: AbortSignal}} [more]
      */
-    async ask(method, path, { query = {}, headers = {}, body } = {}) {
+    async ask(method, path, { query = {}, headers = {}, body, signal } = {}) {
         const parameters = new URLSearchParams(query).toString();
         const url = this.urlOf(path) + (parameters && `?${parameters}`);
         try {
-            return await fetchOk(url, { method, headers: { "X-Auth-Token": this.session.token, ...headers }, body });
+            return await fetchOk(url, { method, headers: { "X-Auth-Token": this.session.token, ...headers }, body, signal });
         } catch (error) {
             if (error instanceof RequestError && error.status === 401) {
                 this.expired();

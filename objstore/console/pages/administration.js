@@ -1,19 +1,19 @@
 // The client of the console's administration API, and the frame that the administration pages share.
 
+import { quoted } from "./commands.js";
 import { element } from "./dom.js";
-import { fetchOk } from "./requests.js";
-
-const PAGES = /** @type {Record<string, string>} */ ({
-    "#/cluster": "Status",
-    "#/cluster/requests": "Requests",
-    "#/cluster/rings": "Rings",
-    "#/cluster/users": "Users",
-});
+import { RequestError, fetchOk } from "./requests.js";
 
 /** The client of the administration API. Every request can throw RequestError. */
 export class Administration {
-    /** @param {import("./account.js").Session} session */
-    constructor(session) {
+    /**
+     * @param {import("./account.js").Session} session
+     * @param {(report: import("./cluster.js").ClusterReport) => void} seen called with each new status report
+     * @param {() => void} expired called when the token is no longer valid
+     */
+    constructor(session, seen, expired) {
+        this.seen = seen;
+        this.expired = expired;
         this.session = session;
         /** @type {import("./cluster.js").ClusterReport | null} The most recent status report. */
         this.report = null;
@@ -27,6 +27,7 @@ export class Administration {
     async cluster() {
         const report = await this.ask("GET", "cluster");
         this.report = report;
+        this.seen(report);
         return report;
     }
 
@@ -38,7 +39,14 @@ export class Administration {
      */
     async ask(method, path, body) {
         const headers = { "X-Auth-Token": this.session.token };
-        return (await fetchOk(`/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
+        try {
+            return await (await fetchOk(`/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
+        } catch (error) {
+            if (error instanceof RequestError && error.status === 401) {
+                this.expired();
+            }
+            throw error;
+        }
     }
 
     /**
@@ -53,30 +61,54 @@ export class Administration {
     }
 }
 
-/** Quotes a word for a shell. @param {string} word */
-export function quoted(word) {
-    return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`;
-}
-
 /**
- * Creates an administration page with navigation to the others.
+ * Creates an administration page.
  *
- * @param {Administration} administration
  * @param {string} title
  * @param {...HTMLElement} content
  * @returns {import("./workspace.js").View}
  */
-export function administrationView(administration, title, ...content) {
-    const pages = element("nav", { class: "pages", "aria-label": "Cluster pages" });
+export function administrationView(title, ...content) {
+    return { title, node: element("div", { class: "view" }, element("div", { class: "bar" }, element("h1", {}, title)), ...content) };
+}
 
-    /** @param {import("./cluster.js").ClusterReport} report */
-    function fill({ has_users: hasUsers }) {
-        const shown = Object.entries(PAGES).filter(([, text]) => hasUsers || text !== "Users");
-        const links = shown.map(([href, text]) => element("a", { href, "aria-current": text === title ? "page" : null }, text));
-        pages.replaceChildren(...links);
+/**
+ * Calls fill() now, and again after each pause for as long as `content` is in the document. An error replaces the
+ * content. Returns a function that refreshes the content at once.
+ *
+ * @param {HTMLElement} content
+ * @param {number} pause in milliseconds
+ * @param {() => Promise<void>} fill
+ */
+export function keepFresh(content, pause, fill) {
+    async function refresh() {
+        try {
+            await fill();
+        } catch (error) {
+            content.replaceChildren(element("p", { class: "wrong", role: "alert" }, error instanceof Error ? error.message : String(error)));
+        }
     }
 
-    (administration.report ? Promise.resolve(administration.report) : administration.cluster()).then(fill, () => {});
-    const bar = element("div", { class: "bar" }, element("h1", {}, "Cluster"), pages);
-    return { title, node: element("div", { class: "view" }, bar, ...content) };
+    /** @param {boolean} isWanted a hidden tab sends no requests */
+    async function poll(isWanted) {
+        await (isWanted && refresh());
+        window.setTimeout(() => content.isConnected && poll(!document.hidden), pause);
+    }
+
+    void poll(true);
+    return refresh;
+}
+
+/**
+ * Replaces the content and preserves the keyboard focus.
+ *
+ * @param {HTMLElement} content
+ * @param {HTMLElement[]} children
+ */
+export function replaceContent(content, children) {
+    const focused = content.contains(document.activeElement) ? document.activeElement?.getAttribute("aria-label") : null;
+    content.replaceChildren(...children);
+    if (focused) {
+        /** @type {HTMLElement | null} */ (content.querySelector(`[aria-label="${CSS.escape(focused)}"]`))?.focus();
+    }
 }

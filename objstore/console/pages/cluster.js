@@ -1,16 +1,17 @@
 // The status page for administrators: the cluster's health, its problems and next steps, and its nodes and drives.
 
-import { administrationView } from "./administration.js";
+import { administrationView, keepFresh, replaceContent } from "./administration.js";
 import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
 import { addDrive, openDrive } from "./drives.js";
-import { countText, durationText, sizeText, timeText } from "./text.js";
+import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
 
 /**
  * The response to GET /api/v1/cluster.
  *
  * @typedef {{name: string, problem: string, size_bytes: number, free_bytes: number, partitions: number,
- *     quarantined: number, errors: number, leaving: number, is_drained: boolean}} Drive
+ *     quarantined: number, errors: number, leaving: number, is_drained: boolean, sharing?: number,
+ *     assigned?: Record<string, number>}} Drive
  * @typedef {{name: string, state: string, began_s: number | null, took_s: number | null, failures: number | null}} Daemon
  * @typedef {{name: string, state: string, problem?: string, drives: Drive[], daemons: Daemon[]}} ClusterNode
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
@@ -37,7 +38,7 @@ const UNCERTAIN = ["unknown", "votes", "ring", "process"];
  * @param {string} verdict
  * @param {Reason[]} reasons
  */
-function summary(verdict, reasons) {
+export function summary(verdict, reasons) {
     const cause = reasons.find(({ what }) => HEADLINES.includes(what))?.text.split(/[:;] | \(/)[0];
     const headline = cause ? [`${cause[0].toUpperCase()}${cause.slice(1)}.`] : [];
     if (verdict !== "DEGRADED") {
@@ -59,26 +60,11 @@ export function verdictMark(verdict, text = verdict) {
 
 /**
  * @param {import("./administration.js").Administration} administration
- * @param {(report: ClusterReport) => void} seen called with each new report
  * @returns {import("./workspace.js").View}
  */
-export function clusterView(administration, seen) {
+export function clusterView(administration) {
     const content = element("div", { class: "sheet" }, element("p", { class: "faint" }, "Loading …"));
-
-    async function refresh() {
-        try {
-            const report = await administration.cluster();
-            replaceContent(content, sheet(report));
-            seen(report);
-        } catch (error) {
-            content.replaceChildren(element("p", { class: "wrong", role: "alert" }, error instanceof Error ? error.message : String(error)));
-        }
-    }
-
-    async function poll() {
-        await refresh();
-        window.setTimeout(() => content.isConnected && poll(), REFRESH_MS);
-    }
+    const refresh = keepFresh(content, REFRESH_MS, async () => replaceContent(content, sheet(await administration.cluster())));
 
     /** @param {ClusterReport} report */
     function sheet({ verdict, reasons, consistency, moving, nodes, takes_nodes: takesNodes }) {
@@ -95,7 +81,7 @@ export function clusterView(administration, seen) {
 
     /** @param {ClusterNode} node */
     function nodeItem({ name, state, problem, drives, daemons }) {
-        const mark = verdictMark(state === "ready" ? "OK" : "DEGRADED", STATES[state] ?? state);
+        const mark = nodeMark(state);
         if (problem) {
             return element("li", {}, element("header", {}, element("h3", {}, nameOf(name)), mark), element("p", { class: "wrong" }, problem));
         }
@@ -105,22 +91,17 @@ export function clusterView(administration, seen) {
         return element("li", {}, head, ...drives.map((drive) => driveItem(drive, name, () => openDrive(administration, name, drive, refresh))));
     }
 
-    void poll();
-    return administrationView(administration, "Status", content);
+    return administrationView("Status", content);
 }
 
-/**
- * Replaces the content and preserves the keyboard focus.
- *
- * @param {HTMLElement} content
- * @param {HTMLElement[]} children
- */
-function replaceContent(content, children) {
-    const focused = content.contains(document.activeElement) ? document.activeElement?.getAttribute("aria-label") : null;
-    content.replaceChildren(...children);
-    if (focused) {
-        /** @type {HTMLElement | null} */ (content.querySelector(`[aria-label="${CSS.escape(focused)}"]`))?.focus();
-    }
+/** Creates the label for the state of a node. @param {string} state */
+export function nodeMark(state) {
+    return verdictMark(state === "ready" ? "OK" : "DEGRADED", STATES[state] ?? state);
+}
+
+/** Returns the used space in whole percent. @param {Drive} drive */
+export function driveUsage({ size_bytes: size, free_bytes: free }) {
+    return size > 0 ? Math.round((100 * (size - free)) / size) : 0;
 }
 
 /**
@@ -176,21 +157,23 @@ function openDaemons(node, daemons) {
  * @param {string} node
  * @param {() => void} open
  */
-function driveItem({ name, problem, size_bytes, free_bytes, partitions, leaving, is_drained }, node, open) {
+function driveItem(drive, node, open) {
+    const { name, problem, size_bytes, free_bytes, partitions, assigned = {}, leaving, is_drained } = drive;
     const title = element("button", { type: "button", class: "link", "aria-label": `Drive ${node}/${name}`, click: open }, nameOf(name));
     if (problem) {
         return element("div", { class: "drive" }, element("div", { class: "line" }, title), element("p", { class: "wrong" }, problem));
     }
-    const used = size_bytes - free_bytes;
-    const percent = size_bytes > 0 ? Math.round((100 * used) / size_bytes) : 0;
+    const percent = driveUsage(drive);
+    const replicas = Object.values(assigned).reduce((sum, count) => sum + count, 0);
     const meter = element("meter", { min: 0, max: 100, high: 90, optimum: 0, value: percent, "aria-label": `Space used on ${name}` });
     const moving = leaving > 0 ? `${countText(leaving, "partition")} left to move` : "empty";
     return element(
         "div",
         { class: "drive" },
-        element("div", { class: "line" }, title, element("span", {}, `${countText(partitions, "partition")}, ${percent} %`)),
+        element("div", { class: "line" }, title, element("span", {}, `${percent} % used`)),
         meter,
         element("p", { class: "faint" }, `${sizeText(free_bytes)} free of ${sizeText(size_bytes)}`),
+        element("p", { class: "faint" }, `${countText(replicas, "partition")} assigned, ${numberText(partitions)} with data`),
         is_drained || leaving > 0 ? element("p", {}, is_drained ? `Drained: ${moving}` : moving) : null,
     );
 }

@@ -2,8 +2,10 @@
 
 import { element, iconButton, nameOf } from "./dom.js";
 
+const FIELDS = "input:enabled, select:enabled, textarea:enabled";
+
 /**
- * Shows a dialog, which is removed from the document when it closes.
+ * Shows a dialog, which is removed from the document when it closes. Its first field gets the keyboard focus.
  *
  * @param {string} title
  * @param {...(Node | string | null)} content
@@ -15,6 +17,8 @@ export function openDialog(title, ...content) {
     dialog.append(element("header", {}, heading, close), ...content.filter((each) => each !== null));
     document.body.append(dialog);
     dialog.showModal();
+    // The browser would focus the close button, so that typing a name and Enter would close the dialog.
+    /** @type {HTMLElement[]} */ ([...dialog.querySelectorAll(FIELDS)]).find((field) => field.offsetParent !== null)?.focus();
     return dialog;
 }
 
@@ -54,11 +58,16 @@ export function openForm({ title, content, action, isDangerous = false, run, isR
         } catch (error) {
             message.className = "wrong";
             message.textContent = error instanceof Error ? error.message : String(error);
+            message.scrollIntoView({ block: "nearest" });
             check();
         }
     }
 
     check();
+    if (document.activeElement?.closest("header") && !isDangerous) {
+        submit.focus(); // A form without fields is confirmed with Enter, unless it destroys something.
+    }
+    return dialog;
 }
 
 /**
@@ -67,19 +76,21 @@ export function openForm({ title, content, action, isDangerous = false, run, isR
  * @param {object} options
  * @param {string} options.title
  * @param {string} options.name
+ * @param {string} [options.shown] what is deleted, if that is not the name
  * @param {string} options.explanation
  * @param {boolean} options.holdsSomething
  * @param {string} [options.action] the label of the submit button
- * @param {string} [options.command] the equivalent command
+ * @param {string | string[]} [options.command] the equivalent command
+ * @param {string} [options.prompt] the label of the field for the name
  * @param {(say: (text: string) => void) => Promise<void>} options.run
  */
-export function confirmRemoval({ title, name, explanation, holdsSomething, action = "Delete", command, run }) {
+export function confirmRemoval({ title, name, shown = name, explanation, holdsSomething, action = "Delete", command, prompt = "Type or paste its name to confirm", run }) {
     const typed = element("input", { autocomplete: "off", spellcheck: "false", dir: "auto" });
-    const label = element("label", {}, "Type or paste its name to confirm", typed);
+    const label = element("label", {}, prompt, typed);
     openForm({
         title,
         content: [
-            element("p", {}, nameOf(name, "whole")),
+            element("p", {}, nameOf(shown, "whole")),
             element("p", {}, explanation),
             ...(holdsSomething ? [label] : []),
             ...(command ? [commandText(command)] : []),
@@ -92,17 +103,18 @@ export function confirmRemoval({ title, name, explanation, holdsSomething, actio
 }
 
 /**
- * @param {string} command the command that is equivalent to an action
+ * @param {string | string[]} command the command that is equivalent to an action, or several alternatives
  * @param {string} [title]
  */
 export function commandText(command, title = "Equivalent command") {
-    return element("p", { class: "command" }, element("span", { class: "faint" }, title), element("code", {}, command));
+    const lines = [command].flat().map((line) => element("code", {}, line));
+    return element("p", { class: "command" }, ...(lines.length > 0 ? [element("span", { class: "faint" }, title), ...lines] : []));
 }
 
 /**
  * Creates a note with the command that is equivalent to a form. update() refreshes it.
  *
- * @param {() => Promise<string>} command
+ * @param {() => Promise<string | string[]>} command
  */
 export function commandNote(command) {
     const node = element("div", {});

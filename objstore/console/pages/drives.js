@@ -2,7 +2,7 @@
 
 import { commandText, openDialog, openForm } from "./dialogs.js";
 import { element, nameOf } from "./dom.js";
-import { countText, durationText, sizeText } from "./text.js";
+import { countText, numberText, durationText, sizeText } from "./text.js";
 
 /**
  * The request and response of POST /api/v1/drive-plans.
@@ -23,10 +23,11 @@ const ROWS_MAX = 100;
  * @param {() => void} changed
  */
 export function openDrive(administration, node, drive, changed) {
-    const { name, problem, size_bytes: size, free_bytes: free, partitions, quarantined, errors, leaving, is_drained: isDrained } = drive;
+    const { name, problem, size_bytes: size, free_bytes: free, partitions, assigned = {}, quarantined, errors, leaving, is_drained: isDrained } = drive;
+    const shares = Object.entries(assigned).map(([ring, count]) => `${numberText(count)} in the ${ring} ring`);
     const known = problem
         ? { Problem: problem }
-        : { Size: sizeText(size), Free: sizeText(free), Partitions: countText(partitions, "partition"), "Left to move": leaving ? countText(leaving, "partition") : "none", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
+        : { Size: sizeText(size), Free: sizeText(free), "Assigned partitions": shares.join(", ") || "none", "Partitions with data": numberText(partitions), "Left to move": leaving ? countText(leaving, "partition") : "none", Quarantine: quarantined ? countText(quarantined, "item") : "empty", "Drive errors": errors ? String(errors) : "none known" };
     const facts = Object.entries(known).flatMap(([key, value]) => [element("dt", {}, key), element("dd", {}, value)]);
     const button = (/** @type {string} */ text, /** @type {() => void} */ click) => element("button", { type: "button", click: () => (dialog.close(), click()) }, text);
     const drain = button("Drain", () => void openPlan(administration, "Drain this drive?", { action: "drain", node, drive: name }, changed));

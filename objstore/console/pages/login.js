@@ -1,4 +1,4 @@
-// The login form, for a key of the cluster or, where Keystone is used, a Keystone password.
+// The login form, for an S3 access key, a user of the cluster or, where Keystone is used, a Keystone password.
 
 import { logIn, logInAtKeystone, storage } from "./account.js";
 import { element, icon } from "./dom.js";
@@ -9,7 +9,7 @@ import { element, icon } from "./dom.js";
  */
 export function loginView(entered, notice) {
     const plain = { autocapitalize: "none", spellcheck: "false" };
-    const user = element("input", { name: "user", autocomplete: "username", ...plain, required: true, autofocus: true, placeholder: "account:user" });
+    const user = element("input", { name: "user", autocomplete: "username", ...plain, required: true, autofocus: true, placeholder: "access key or account:user" });
     const key = element("input", { name: "key", type: "password", autocomplete: "current-password", required: true });
     const project = element("input", { name: "project", autocomplete: "on", ...plain, placeholder: "leave empty for account:user" });
     const domain = element("input", { name: "domain", autocomplete: "on", ...plain, placeholder: "default" });
@@ -19,9 +19,9 @@ export function loginView(entered, notice) {
     const form = element(
         "form",
         { submit: enter },
-        element("h1", { class: "brand" }, icon("container"), "objstore"),
-        element("label", {}, "User", user),
-        element("label", {}, "Key", key),
+        element("h1", { class: "brand" }, icon("logo"), "objstore"),
+        element("label", {}, "Access key or user", user),
+        element("label", {}, "Secret key or password", key),
         ofKeystone,
         message,
         submit,
@@ -35,7 +35,7 @@ export function loginView(entered, notice) {
         const name = user.value.trim();
         try {
             const who = { user: name, password: key.value, project: project.value.trim(), domain: domain.value.trim() };
-            entered(await (who.project ? logInAtKeystone(who) : logIn(name, key.value)));
+            entered(await (who.project ? logInAtKeystone(who) : logIn(name, key.value.trim())));
         } catch (error) {
             message.textContent = error instanceof Error ? error.message : String(error);
             submit.disabled = false;

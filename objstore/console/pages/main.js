@@ -21,7 +21,7 @@ async function showAccount(session) {
     }
 }
 
-// Otherwise a file that is dropped outside a container would replace the page.
+// Otherwise a file that is dropped outside a bucket would replace the page.
 for (const kind of ["dragover", "drop"]) {
     window.addEventListener(kind, (event) => event.preventDefault());
 }

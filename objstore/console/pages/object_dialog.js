@@ -1,18 +1,21 @@
 // The dialog for one object: its preview, metadata, earlier versions and links.
 
 import { openAccess } from "./access_dialog.js";
-import { quoted } from "./administration.js";
+import { aws, objstore } from "./commands.js";
 import { commandNote, commandText, copyButton, openDialog, openForm } from "./dialogs.js";
 import { element, icon, nameOf } from "./dom.js";
+import { downloadObject } from "./downloads.js";
 import { qrPicture } from "./qr_code.js";
+import { orIfForbidden } from "./requests.js";
 import { openTags } from "./tags_dialog.js";
-import { countText, dateText, sizeText } from "./text.js";
+import { dateText, sizeText } from "./text.js";
 
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
 /** @typedef {import("./account.js").VersionRow} VersionRow */
 
 const TEXT_BYTES = 65536;
 const PICTURE_BYTES_MAX = 50 * 1024 * 1024;
+const PRESIGNED_S_MAX = 7 * 86400;
 const PICTURES = /^image\/(avif|bmp|gif|jpeg|png|svg\+xml|webp)\b/;
 const TEXTS = /^(text\/|application\/(json|javascript|xml|yaml|x-yaml|toml|x-sh)\b)/;
 const LIFETIMES = { "1 hour": 3600, "1 day": 86400, "7 days": 7 * 86400, "30 days": 30 * 86400 };
@@ -25,29 +28,30 @@ const wordOf = (seconds) => (Number(seconds) ? `${Number(seconds) / 3600}h` : "n
  * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {ObjectRow} row
+ * @param {import("./objects.js").Abilities} may
  * @param {{remove: () => void, changed: () => void}} then remove() asks for confirmation and deletes the object
  */
-export function openObject(account, container, row, { remove, changed }) {
+export function openObject(account, container, row, may, { remove, changed }) {
     const message = element("p", { role: "status" });
     const preview = element("div", { class: "preview" });
     const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
     const versions = element("section", { hidden: true });
-    const download = () => attempt(async () => location.assign(await account.link(container, row.name)));
+    const download = () => attempt(() => downloadObject(account, container, row, may.own));
     const footer = element(
         "footer",
         {},
-        element("button", { type: "button", click: () => (dialog.close(), remove()) }, icon("remove"), "Delete"),
-        element("button", { type: "button", click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
-        // The response is an attachment, so the browser stays on this page.
+        element("button", { type: "button", hidden: !may.remove, click: () => (dialog.close(), remove()) }, icon("remove"), "Delete"),
+        element("button", { type: "button", hidden: !may.own, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
         element("button", { type: "button", class: "main", click: download }, icon("download"), "Download"),
     );
     const name = element("p", {}, nameOf(row.name, "whole"));
-    const expiry = element("button", { type: "button", click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
-    const tags = element("button", { type: "button", click: () => attempt(() => openTags(account, container, row.name, () => dialog.close())) }, "Tags");
-    const access = element("button", { type: "button", click: () => openAccess(account, container, row.name) }, "Access");
+    const expiry = element("button", { type: "button", hidden: !may.write || !may.remove, click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
+    const tags = element("button", { type: "button", hidden: !may.write, click: () => attempt(() => openTags(account, container, row.name, () => dialog.close())) }, "Tags");
+    const access = element("button", { type: "button", hidden: !may.own, click: () => openAccess(account, container, row.name) }, "Access");
     footer.prepend(expiry, tags, access);
-    const place = quoted(`${container}/${row.name}`);
-    const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(`objstore cp ${quoted(`objstore:${container}/${row.name}`)} .`, "Download command"), footer);
+    const place = `${container}/${row.name}`;
+    const commands = [...aws(account, container, "s3", "cp", `s3://${place}`, "."), ...objstore(account, "cp", `objstore:${place}`, ".")];
+    const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(commands, "Download command"), footer);
 
     /**
      * Runs an action and displays any error.
@@ -71,17 +75,17 @@ export function openObject(account, container, row, { remove, changed }) {
     }
 
     void attempt(async () => {
-        preview.replaceChildren(...(await previewOf(account, container, row)));
+        preview.replaceChildren(...(await previewOf(account, container, row, may.own)));
     });
     void attempt(async () => {
         const { metadata, deletedAt } = await account.metadata(container, row.name);
         const end = /** @type {Record<string, string>} */ (deletedAt ? { Expires: dateText(new Date(deletedAt * 1000).toISOString()) } : {});
         facts.append(...pairs({ ...end, ...metadata }));
-        const tagged = Object.entries(await account.tags(container, row.name)).map(([key, value]) => `${key}=${value}`);
+        const tagged = Object.entries(await account.tags(container, row.name).catch(orIfForbidden({}))).map(([key, value]) => `${key}=${value}`);
         facts.append(...pairs(tagged.length > 0 ? { Tags: tagged.join(", ") } : {}));
-        const older = (await account.versions(container, row.name)).filter((version) => !version.is_latest);
+        const older = (await account.versions(container, row.name).catch(orIfForbidden([]))).filter((version) => !version.is_latest);
         const items = older.map((version) => versionItem(version, () => attempt(() => restore(version))));
-        versions.append(element("h3", {}, "Earlier versions"), element("ul", { class: "versions" }, ...items), commandText(`objstore versions ${place} --restore ID`));
+        versions.append(element("h3", {}, "Earlier versions"), element("ul", { class: "versions" }, ...items), commandText(objstore(account, "versions", place, "--restore", "ID")));
         versions.hidden = older.length === 0;
     });
 }
@@ -96,7 +100,7 @@ export function openObject(account, container, row, { remove, changed }) {
 function openExpiry(account, container, name) {
     const options = Object.entries(EXPIRIES).map(([text, seconds]) => element("option", { value: seconds }, text));
     const when = element("select", {}, ...options);
-    const command = commandNote(async () => `objstore expire ${quoted(`${container}/${name}`)} ${wordOf(when.value)}`);
+    const command = commandNote(async () => objstore(account, "expire", `${container}/${name}`, wordOf(when.value)));
     openForm({
         title: "Expire",
         content: [element("p", {}, nameOf(name, "whole")), element("label", {}, "Delete the object", when), command.node],
@@ -127,21 +131,23 @@ function versionItem(version, restore) {
  * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {ObjectRow} row
+ * @param {boolean} isOwner only an owner can sign the temporary URL that players and frames need
  * @returns {Promise<HTMLElement[]>}
  */
-async function previewOf(account, container, row) {
+async function previewOf(account, container, row, isOwner) {
     if (row.bytes === 0) {
         return [];
     }
     if (PICTURES.test(row.content_type) && row.bytes <= PICTURE_BYTES_MAX) {
-        return [element("img", { alt: "Preview", src: `${await account.link(container, row.name)}&inline` })];
+        const src = isOwner ? `${await account.link(container, row.name)}&inline` : await dataUrl(await account.content(container, row.name));
+        return [element("img", { alt: "Preview", src })];
     }
     const [, player] = row.content_type.match(/^(audio|video)\//) ?? [];
-    if (player === "audio" || player === "video") {
+    if (isOwner && (player === "audio" || player === "video")) {
         // Preload only the metadata. The content is fetched in ranges during playback.
         return [element(player, { controls: true, preload: "metadata", "aria-label": "Preview", src: `${await account.link(container, row.name)}&inline` })];
     }
-    if (/^application\/pdf\b/.test(row.content_type)) {
+    if (isOwner && /^application\/pdf\b/.test(row.content_type)) {
         return [element("iframe", { title: "Preview", src: `${await account.link(container, row.name)}&inline` })];
     }
     if (TEXTS.test(row.content_type)) {
@@ -150,6 +156,20 @@ async function previewOf(account, container, row) {
         return [element("pre", { tabindex: 0, "aria-label": "Preview" }, text), ...(more ? [more] : [])];
     }
     return [];
+}
+
+/**
+ * Returns a data URL. A blob URL would have the console's origin, which stored content must never get.
+ *
+ * @param {Blob} content
+ * @returns {Promise<string>}
+ */
+function dataUrl(content) {
+    return new Promise((resolve) => {
+        const reader = new FileReader();
+        reader.addEventListener("loadend", () => resolve(String(reader.result ?? "")));
+        reader.readAsDataURL(content);
+    });
 }
 
 /**
@@ -166,7 +186,10 @@ function openShare(account, container, name) {
     const message = element("p", { role: "status" });
     const note = element("p", { class: "faint" }, "Anyone with the link can read the object until the link expires.");
     const code = element("div", {});
-    const command = commandNote(async () => `objstore temp-url ${quoted(`${container}/${name}`)} --expires ${wordOf(lifetime.value)}`);
+    const command = commandNote(async () => [
+        ...(Number(lifetime.value) <= PRESIGNED_S_MAX ? aws(account, container, "s3", "presign", `s3://${container}/${name}`, "--expires-in", lifetime.value) : []),
+        ...objstore(account, "temp-url", `${container}/${name}`, "--expires", wordOf(lifetime.value)),
+    ]);
     const fields = [element("label", {}, "Valid for", lifetime), element("label", {}, "Link", link)];
     openDialog("Share", element("p", {}, nameOf(name, "whole")), ...fields, code, note, command.node, message, element("footer", {}, copyButton(link, message)));
 

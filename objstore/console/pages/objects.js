@@ -1,31 +1,39 @@
-// The list of a container's objects and folders. A folder is a common name prefix that ends with a slash.
+// The list of a bucket's objects and folders. A folder is a common name prefix that ends with a slash.
 
 import { openAccess } from "./access_dialog.js";
-import { quoted } from "./administration.js";
-import { openContainer } from "./container_dialog.js";
-import { confirmRemoval } from "./dialogs.js";
+import { badgesOf } from "./badges.js";
+import { openSettings } from "./bucket_dialog.js";
+import { aws, objstore } from "./commands.js";
+import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
+import { downloadArchive, downloadObject } from "./downloads.js";
 import { openObject } from "./object_dialog.js";
+import { openPolicy } from "./policy_dialog.js";
 import { removeBelow, removeObjects } from "./removal.js";
+import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
+import { Selection, keyOf } from "./selection.js";
 import { openTags } from "./tags_dialog.js";
 import { countText, dateText, sizeText } from "./text.js";
 import { chosenFiles, droppedFiles } from "./uploads.js";
 
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
 /** @typedef {import("./account.js").FolderRow} FolderRow */
+/** @typedef {{own: boolean, write: boolean, remove: boolean}} Abilities the actions that the view offers */
 
+const PAGE_ROWS = 1000;
 const PAUSE_MS = 200;
 const REFRESHED_MAX = 5000; // A longer list is not reloaded after each upload.
 
 /**
- * Returns the address of the view of a container, or of a folder in it.
+ * Returns the address of the view of a bucket, or of a folder in it.
  *
+ * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {string} [folder] with a trailing slash
  */
-export function addressOf(container, folder = "") {
-    return `#/in/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
+export function addressOf(account, container, folder = "") {
+    return `#/${account.isOwn ? "in" : `of/${encodeURIComponent(account.name)}`}/${[container, ...folder.split("/")].map(encodeURIComponent).join("/")}`;
 }
 
 /**
@@ -36,39 +44,73 @@ export function addressOf(container, folder = "") {
  * @returns {import("./workspace.js").View}
  */
 export function objectsView(account, uploads, container, folder) {
-    const search = searchField("Filter by prefix", () => void list.load());
+    const search = searchField("Filter by prefix", () => (selection.clear(), void list.load()));
+    const selection = new Selection(() => list.rows, showSelection);
+    const badges = element("span", { class: "badges" });
+    /** @type {Abilities} */
+    const may = { own: false, write: true, remove: true };
+    const described = describe();
     let timer = 0;
 
     /** @type {RowList<ObjectRow | FolderRow>} */
     const list = new RowList({
         label: "Objects",
         noun: "item",
-        columns: ["Name", "Size", "Modified", ""],
+        columns: [element("span", { class: "main-cell" }, selection.all, "Name"), "Size", "Modified", ""],
         cells: (row) => ("subdir" in row ? folderCells(row) : objectCells(row)),
-        more: (last) => account.objects(container, { prefix: folder + search.input.value, marker: last ? keyOf(last) : "" }),
-        empty: () => element("div", { class: "nothing" }, icon("upload"), element("p", {}, search.input.value ? "No names start with this prefix." : "No objects yet. Drop files or folders here, or use the upload buttons.")),
+        async more(last) {
+            const [rows] = await Promise.all([account.objects(container, { prefix: folder + search.input.value, marker: last ? keyOf(last) : "" }), described]);
+            // The empty object that represents this folder is not part of its content.
+            return rows.filter((row) => !("name" in row && row.name === folder && row.bytes === 0));
+        },
+        empty() {
+            const none = may.write ? "No objects yet. Drop files or folders here, or use the upload buttons." : "No objects yet.";
+            return element("div", { class: "nothing" }, icon("upload"), element("p", {}, search.input.value ? "No names start with this prefix." : none));
+        },
+        changed: () => selection.update(),
     });
+
+    /** Shows the badges, and hides the actions that the user has no right to. */
+    async function describe() {
+        const summary = await account.summary(container).catch(() => null); // The list reports the error.
+        if (summary) {
+            // Without the right to read every object, a policy may still grant rights to some, so nothing is hidden.
+            const has = (/** @type {string} */ right) => summary.is_owner || summary.rights.includes(right) || !summary.rights.includes("read");
+            Object.assign(may, { own: summary.is_owner, write: has("write"), remove: has("delete") });
+            badges.replaceChildren(...badgesOf(summary));
+        }
+        ofBucket.hidden = !may.own;
+        ofWriters.forEach((button) => (button.hidden = !may.write));
+    }
+
+    function showSelection() {
+        const count = selection.rows.length;
+        selected.hidden = count === 0;
+        tools.hidden = count > 0;
+        selectedCount.textContent = `${countText(count, "item")} selected`;
+        removeAll.hidden = !may.remove;
+    }
 
     /** @param {FolderRow} row */
     function folderCells(row) {
         const name = row.subdir.slice(folder.length);
         return [
-            element("span", { class: "main-cell" }, icon("folder"), element("a", { href: addressOf(container, row.subdir) }, nameOf(name))),
+            element("span", { class: "main-cell" }, selection.box(row, name), icon("folder"), element("a", { href: addressOf(account, container, row.subdir) }, nameOf(name))),
             element("span", { class: "number" }),
             element("span", { class: "date" }),
-            element("span", { class: "actions" }, iconButton("remove", `Delete ${name}`, () => removeFolder(row))),
+            element("span", { class: "actions" }, may.remove ? iconButton("remove", `Delete ${name}`, () => removeFolder(row)) : null),
         ];
     }
 
     /** @param {ObjectRow} row */
     function objectCells(row) {
-        const name = row.name.slice(folder.length);
-        const open = element("button", { type: "button", class: "link", click: () => openObject(account, container, row, { remove: () => removeObject(row), changed: refresh }) }, nameOf(name));
+        const name = row.name.slice(folder.length) || row.name;
+        const open = element("button", { type: "button", class: "link", click: () => openObject(account, container, row, may, { remove: () => removeObject(row), changed: refresh }) }, nameOf(name));
         return [
-            element("span", { class: "main-cell" }, icon("object"), open),
+            element("span", { class: "main-cell" }, selection.box(row, name), icon("object"), open),
             element("span", { class: "number" }, sizeText(row.bytes)),
             element("span", { class: "date" }, dateText(row.last_modified)),
-            element("span", { class: "actions" }, iconButton("remove", `Delete ${name}`, () => removeObject(row))),
+            element("span", { class: "actions" }, may.remove ? iconButton("remove", `Delete ${name}`, () => removeObject(row)) : null),
         ];
     }
 
@@ -77,9 +119,9 @@ export function objectsView(account, uploads, container, folder) {
         confirmRemoval({
             title: "Delete this object?",
             name: row.name,
-            explanation: "The object will be permanently deleted, unless its container keeps versions.",
+            explanation: "The object will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: false,
-            command: `objstore rm ${quoted(`${container}/${row.name}`)}`,
+            command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `${container}/${row.name}`)],
             async run() {
                 await removeObjects(account, container, [row]);
                 list.drop(row);
@@ -92,14 +134,46 @@ export function objectsView(account, uploads, container, folder) {
         confirmRemoval({
             title: "Delete this folder?",
             name: row.subdir,
-            explanation: "All objects in the folder will be permanently deleted, unless the container keeps versions.",
+            explanation: "All objects in the folder will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: true,
-            command: `objstore rm -r ${quoted(`${container}/${row.subdir}`)}`,
+            command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `${container}/${row.subdir}`)],
             async run(say) {
                 await removeBelow(account, container, row.subdir, (count) => say(`${countText(count, "object")} deleted …`));
                 list.drop(row);
             },
         });
+    }
+
+    function removeSelected() {
+        const { rows } = selection;
+        const [objects, folders] = [rows.filter((row) => "name" in row), rows.filter((row) => "subdir" in row)];
+        const counts = [...(objects.length > 0 ? [countText(objects.length, "object")] : []), ...(folders.length > 0 ? [countText(folders.length, "folder")] : [])];
+        confirmRemoval({
+            title: `Delete ${counts.join(" and ")}?`,
+            name: "delete",
+            shown: rows.map((row) => keyOf(row).slice(folder.length)).join("\n"),
+            explanation: `These items${folders.length > 0 ? " and all objects in the folders" : ""} will be permanently deleted, unless the bucket keeps versions.`,
+            holdsSomething: rows.length > 1 || folders.length > 0,
+            prompt: "Type “delete” to confirm",
+            async run(say) {
+                try {
+                    for (let at = 0; at < objects.length; at += PAGE_ROWS) {
+                        await removeObjects(account, container, objects.slice(at, at + PAGE_ROWS));
+                    }
+                    for (const { subdir } of folders) {
+                        await removeBelow(account, container, subdir, (count) => say(`${countText(count, "object")} deleted from ${subdir} …`));
+                    }
+                    selection.clear();
+                } finally {
+                    await list.load();
+                }
+            },
+        });
+    }
+
+    function downloadSelected() {
+        const [first, ...others] = selection.rows;
+        return others.length === 0 && "name" in first ? downloadObject(account, container, first, may.own) : downloadArchive(account, container, folder, selection.rows);
     }
 
     function refresh() {
@@ -120,47 +194,55 @@ export function objectsView(account, uploads, container, folder) {
         const button = element("button", { type: "button", class: isFolder ? "" : "main", click: () => input.click() }, picture, text);
 
         function take() {
-            uploads.add(container, folder, chosenFiles(/** @type {FileList} */ (input.files)));
+            uploads.add(account, container, folder, chosenFiles(/** @type {FileList} */ (input.files)));
             input.value = "";
         }
 
-        return [input, button];
+        return element("span", { class: "chooser" }, input, button);
     }
 
     /** @param {DragEvent} event */
     async function drop(event) {
         event.preventDefault();
         node.classList.remove("target");
-        if (event.dataTransfer) {
-            uploads.add(container, folder, await droppedFiles(event.dataTransfer));
+        if (event.dataTransfer && may.write) {
+            uploads.add(account, container, folder, await droppedFiles(event.dataTransfer));
         }
     }
 
     /** @param {DragEvent} event */
     function over(event) {
         event.preventDefault();
-        node.classList.add("target");
+        node.classList.toggle("target", may.write);
     }
 
-    const ofContainer = element(
+    const ofBucket = element(
         "div",
-        { class: "buttons" },
+        { class: "buttons", hidden: true },
         element("button", { type: "button", click: () => void openTags(account, container) }, "Tags"),
         element("button", { type: "button", click: () => openAccess(account, container) }, "Access"),
-        element("button", { type: "button", click: () => void openContainer(account, container) }, "Settings"),
+        element("button", { type: "button", click: () => void openPolicy(account, container, describe) }, "Policy"),
+        element("button", { type: "button", click: () => void openSettings(account, container, describe) }, "Settings"),
     );
-
+    const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
+    const ofWriters = [newFolder, chooser("Upload folder", true), chooser("Upload files", false)];
+    const tools = element("div", { class: "bar tools" }, search.node, ...ofWriters);
+    const selectedCount = element("p", { role: "status" });
+    const removeAll = element("button", { type: "button", "aria-label": "Delete the selection", click: removeSelected }, icon("remove"), "Delete");
+    const selected = element(
+        "div",
+        { class: "bar tools selected", hidden: true },
+        selectedCount,
+        element("button", { type: "button", "aria-label": "Clear the selection", click: () => selection.clear() }, "Clear"),
+        removeAll,
+        element("button", { type: "button", class: "main", "aria-label": "Download the selection", click: () => void downloadSelected() }, icon("download"), "Download"),
+    );
     const node = element(
         "div",
         { class: "view", drop, dragover: over, dragleave: () => node.classList.remove("target") },
-        element("div", { class: "bar" }, path(container, folder), folder ? null : ofContainer),
-        element(
-            "div",
-            { class: "bar tools" },
-            search.node,
-            ...chooser("Upload folder", true),
-            ...chooser("Upload files", false),
-        ),
+        element("div", { class: "bar" }, element("div", { class: "title" }, path(account, container, folder), badges), folder ? null : ofBucket),
+        tools,
+        selected,
         list.node,
     );
     void list.load();
@@ -169,28 +251,55 @@ export function objectsView(account, uploads, container, folder) {
         node,
         uploaded(upload) {
             clearTimeout(timer);
-            if (upload.container === container && upload.name.startsWith(folder)) {
+            if (upload.account.name === account.name && upload.container === container && upload.name.startsWith(folder)) {
                 timer = window.setTimeout(refresh, PAUSE_MS);
             }
         },
     };
 }
 
-/** @param {ObjectRow | FolderRow} row */
-function keyOf(row) {
-    return "subdir" in row ? row.subdir : row.name;
+/**
+ * Opens the form that creates a folder, and then shows that folder. As in S3, an empty object represents it.
+ *
+ * @param {import("./account.js").Account} account
+ * @param {string} container
+ * @param {string} parent
+ */
+function openNewFolder(account, container, parent) {
+    const field = element("input", { autocomplete: "off", spellcheck: "false", required: true, dir: "auto" });
+    const names = () => field.value.split("/").map((name) => name.trim()).filter(Boolean);
+    const key = () => `${parent}${names().join("/") || "NAME"}/`;
+    const command = commandNote(async () => aws(account, container, "s3api", "put-object", "--bucket", container, `--key=${key()}`));
+    openForm({
+        title: "New folder",
+        content: [element("label", {}, "Name", field), command.node],
+        action: "Create",
+        isReady: () => (command.update(), names().length > 0),
+        async run() {
+            if (names().some((name) => name === "." || name === "..")) {
+                throw new Error("A folder cannot be named “.” or “..”.");
+            }
+            const path = `${container}/${key()}`;
+            // An existing object of this name may have content, which must not be replaced.
+            if (!(await account.head(path).catch(orIfForbidden(null)))) {
+                await account.ask("PUT", path, { body: new Blob([], { type: "application/x-directory" }) });
+            }
+            location.hash = addressOf(account, container, key());
+        },
+    });
 }
 
 /**
  * Creates the breadcrumb trail, with a link to each parent.
  *
+ * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {string} folder
  */
-function path(container, folder) {
+function path(account, container, folder) {
     const names = folder.split("/").slice(0, -1);
-    const places = names.map((name, at) => ({ name, href: addressOf(container, `${names.slice(0, at + 1).join("/")}/`) }));
-    const all = [{ name: "Containers", href: "#/" }, { name: container, href: addressOf(container) }, ...places];
+    const places = names.map((name, at) => ({ name, href: addressOf(account, container, `${names.slice(0, at + 1).join("/")}/`) }));
+    const all = [{ name: "Buckets", href: "#/" }, { name: container, href: addressOf(account, container) }, ...places];
     const items = all.map(({ name, href }, at) => {
         const isLast = at === all.length - 1;
         return element("li", {}, isLast ? element("h1", {}, nameOf(name)) : element("a", { href }, nameOf(name)));

@@ -52,13 +52,8 @@ export async function removeNames(account, names) {
  */
 export async function removeBelow(account, container, prefix, progress) {
     let count = 0;
-    for (let marker = ""; ;) {
-        const rows = /** @type {ObjectRow[]} */ (await account.objects(container, { prefix, marker, delimiter: "" }));
-        if (rows.length === 0) {
-            return;
-        }
+    for await (const rows of account.pagesBelow(container, prefix)) {
         await removeObjects(account, container, rows);
-        marker = rows[rows.length - 1].name;
         progress((count += rows.length));
     }
 }
@@ -83,7 +78,7 @@ export async function removeContainer(account, container, progress) {
                 throw error;
             }
             if (attempt === TRIES) {
-                throw new RequestError("The container is still not empty. A client may be writing to it, or a server was unavailable.", 409);
+                throw new RequestError("The bucket is still not empty. A client may be writing to it, or a server was unavailable.", 409);
             }
         }
         await pause(PAUSE_MS);

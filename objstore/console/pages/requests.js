@@ -37,6 +37,22 @@ export async function withRetries(act, isWanted) {
     }
 }
 
+/**
+ * Returns an error handler that yields `value` if permission was denied, and rethrows any other error.
+ *
+ * @template T
+ * @param {T} value
+ * @returns {(error: unknown) => T}
+ */
+export function orIfForbidden(value) {
+    return (error) => {
+        if (error instanceof RequestError && error.status === 403) {
+            return value;
+        }
+        throw error;
+    };
+}
+
 /** @param {number} duration in milliseconds */
 export function pause(duration) {
     return new Promise((resolve) => setTimeout(resolve, duration));

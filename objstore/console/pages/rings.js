@@ -34,7 +34,7 @@ export function ringsView(administration) {
     }
 
     void refresh();
-    return administrationView(administration, "Rings", content);
+    return administrationView("Rings", content);
 }
 
 /** @param {Ring} ring */
@@ -79,7 +79,7 @@ function circle(shares, hues) {
  * @param {Map<string, string>} hues
  */
 function sharesTable(shares, hues) {
-    const head = ["Drive", "Zone", "Assigned", "Target"].map((text) => element("th", { scope: "col" }, text));
+    const head = ["Drive", "Zone", "Assigned partitions", "Target"].map((text) => element("th", { scope: "col" }, text));
     const cell = (/** @type {string | number} */ text) => element("td", {}, String(text));
     const rows = shares.map(({ node, drive, zone, partitions, wanted }) => {
         const name = element("th", { scope: "row" }, element("span", { class: `swatch ${hues.get(node)}` }), nameOf(`${node}/${drive}`));

@@ -23,10 +23,11 @@ export class RowList {
      * @param {object} options
      * @param {string} options.label
      * @param {string} options.noun the singular name of an item, such as "object"
-     * @param {string[]} options.columns the column headings; "" for a column without one
+     * @param {(string | Node)[]} options.columns the column headings; "" for a column without one
      * @param {(row: T) => HTMLElement[]} options.cells returns a row's cells in column order
      * @param {(last: T | undefined) => Promise<T[]>} options.more returns the next page, which is empty at the end
      * @param {() => HTMLElement} options.empty returns the content for an empty list
+     * @param {() => void} [options.changed] called after rows were loaded or removed
      */
     constructor(options) {
         this.options = options;
@@ -43,6 +44,11 @@ export class RowList {
     /** The number of rows loaded so far. */
     get length() {
         return this.#rows.length;
+    }
+
+    /** The rows loaded so far. */
+    get rows() {
+        return this.#rows;
     }
 
     /**
@@ -74,6 +80,7 @@ export class RowList {
         this.#rows = this.#rows.filter((each) => each !== row);
         this.#clear();
         this.#draw();
+        this.options.changed?.();
     }
 
     #clear() {
@@ -123,6 +130,7 @@ export class RowList {
             }
         }
         this.#draw();
+        this.options.changed?.();
     }
 
     #resized() {

@@ -3,7 +3,7 @@
 
 import { containerOfPieces, ownPieces, prefixOfPieces } from "./pieces.js";
 import { removeNames } from "./removal.js";
-import { RequestError, meaningOf, withRetries } from "./requests.js";
+import { RequestError, meaningOf, orIfForbidden, withRetries } from "./requests.js";
 
 const MIB = 1024 * 1024;
 const PIECES_MAX = 1000;
@@ -47,13 +47,15 @@ export class Sending {
      */
     async run(replaces) {
         const path = `${this.container}/${this.name}`;
-        if (!replaces && (await this.#withRetries(() => this.account.head(path)))) {
+        // A user who may write but not read cannot find out whether the object exists.
+        if (!replaces && (await this.#withRetries(() => this.account.head(path).catch(orIfForbidden(null))))) {
             return false;
         }
         const old = replaces ? await ownPieces(this.account, this.container, this.name) : [];
         /** @type {Piece[]} */
         let pieces = [];
-        if (this.file.size <= SIZES.whole) {
+        // Only an owner can create the container for the segments.
+        if (this.file.size <= SIZES.whole || !(await this.#withRetries(() => this.account.summary(this.container))).is_owner) {
             await this.#put(path, this.file, 0);
         } else {
             pieces = await this.#putPieces();

@@ -1,6 +1,6 @@
 // The dialog for the tags of an object or container, which S3 clients see as well.
 
-import { quoted } from "./administration.js";
+import { aws, objstore } from "./commands.js";
 import { commandNote, openForm } from "./dialogs.js";
 import { element, iconButton, nameOf } from "./dom.js";
 
@@ -64,7 +64,14 @@ export async function openTags(account, container, name = "", changed = () => {}
         return [...others.map(([key, value]) => `${key}=${value}`), ...gone.flatMap((key) => ["--remove", key])];
     }
 
-    const command = commandNote(async () => ["objstore tag", ...[place, ...changes()].map(quoted)].join(" "));
+    /** The aws command replaces the whole set. */
+    function awsCommand() {
+        const tagging = JSON.stringify({ TagSet: pairs().map(([Key, Value]) => ({ Key, Value })) });
+        const target = name ? ["put-object-tagging", "--bucket", container, `--key=${name}`] : ["put-bucket-tagging", "--bucket", container];
+        return aws(account, container, "s3api", ...target, "--tagging", tagging);
+    }
+
+    const command = commandNote(async () => [...awsCommand(), ...objstore(account, "tag", place, ...changes())]);
     Object.entries(before).forEach(([key, value]) => addRow(key, value));
     openForm({
         title: "Tags",

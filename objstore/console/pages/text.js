@@ -61,12 +61,15 @@ export function durationText(seconds) {
     return countText(Math.ceil(seconds / unit), noun);
 }
 
+/** Parses a date from a listing. @param {string} listed */
+export const dateOf = (listed) => new Date(`${listed.slice(0, 23)}Z`);
+
 /**
  * Formats a date in the browser's time zone. Returns "" for an invalid date.
  *
  * @param {string} listed a date from a listing, which is in UTC but has no zone suffix
  */
 export function dateText(listed) {
-    const time = new Date(`${listed.slice(0, 23)}Z`);
+    const time = dateOf(listed);
     return Number.isNaN(time.getTime()) ? "" : date.format(time);
 }

@@ -1,6 +1,6 @@
 // The upload queue, which sends a few files at a time and shows progress in a panel that persists across views.
 
-import { quoted } from "./administration.js";
+import { aws, objstore } from "./commands.js";
 import { commandText } from "./dialogs.js";
 import { announce, element, iconButton, nameOf } from "./dom.js";
 import { Sending } from "./sending.js";
@@ -16,7 +16,7 @@ const SHOWN = 50; // The most unfinished uploads that are listed. The summary co
  * `state` is waiting, sending, there (the object exists, and the user must decide whether to replace it), failed or
  * done.
  *
- * @typedef {{container: string, name: string, file: File, state: string, sent: number, replaces: boolean, error: string,
+ * @typedef {{account: import("./account.js").Account, container: string, name: string, file: File, state: string, sent: number, replaces: boolean, error: string,
  *     sending: Sending | null}} Upload
  */
 
@@ -29,12 +29,8 @@ export class Uploads {
     /** The last measurement: its time, the bytes sent by then, and the rate per second, or 0 if it is unknown. */
     #pace = { at: 0, sent: 0, rate: 0 };
 
-    /**
-     * @param {import("./account.js").Account} account
-     * @param {(upload: Upload) => void} arrived
-     */
-    constructor(account, arrived) {
-        this.account = account;
+    /** @param {(upload: Upload) => void} arrived */
+    constructor(arrived) {
         this.arrived = arrived;
         this.title = element("h2");
         this.bar = element("progress", { "aria-label": "All uploads" });
@@ -61,17 +57,18 @@ export class Uploads {
     }
 
     /**
+     * @param {import("./account.js").Account} account
      * @param {string} container
      * @param {string} folder "" or a name that ends with a slash
      * @param {{path: string, file: File}[]} files
      */
-    add(container, folder, files) {
+    add(account, container, folder, files) {
         for (const { path, file } of files) {
             const fresh = { state: "waiting", sent: 0, replaces: false, error: "", sending: null };
-            this.#all.push({ container, name: folder + path, file, ...fresh });
+            this.#all.push({ account, container, name: folder + path, file, ...fresh });
         }
         if (files.length > 0) {
-            this.command.replaceChildren(commandText(commandOf(container, folder, files.map(({ path }) => path))));
+            this.command.replaceChildren(commandText(commandOf(account, container, folder, files.map(({ path }) => path))));
         }
         this.#next();
     }
@@ -99,7 +96,7 @@ export class Uploads {
     /** @param {Upload} upload */
     async #run(upload) {
         try {
-            upload.sending = new Sending(this.account, upload.container, upload.name, upload.file, (sent) => {
+            upload.sending = new Sending(upload.account, upload.container, upload.name, upload.file, (sent) => {
                 upload.sent = sent;
                 this.#draw();
             });
@@ -214,16 +211,19 @@ export class Uploads {
 /**
  * Returns the equivalent command. The content of a single folder is copied directly under the destination.
  *
+ * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {string} folder
  * @param {string[]} paths
  */
-function commandOf(container, folder, paths) {
+function commandOf(account, container, folder, paths) {
     const names = [...new Set(paths.map((path) => path.split("/")[0]))];
     const hasFolder = paths.some((path) => path.includes("/"));
-    const to = `objstore:${container}/${folder}${hasFolder && names.length === 1 ? names[0] : ""}`;
-    const sources = names.length > NAMED ? ["FILE", "..."] : names.map(quoted);
-    return ["objstore cp", ...(hasFolder ? ["-r"] : []), ...sources, quoted(to)].join(" ");
+    const place = `${container}/${folder}${hasFolder && names.length === 1 ? names[0] : ""}`;
+    const sources = names.length > NAMED ? ["FILE", "..."] : names;
+    // The aws command takes a single source.
+    const s3 = names.length === 1 ? aws(account, container, "s3", "cp", ...(hasFolder ? ["--recursive"] : []), names[0], `s3://${place}`) : [];
+    return s3.length > 0 ? s3 : objstore(account, "cp", ...(hasFolder ? ["-r"] : []), ...sources, `objstore:${place}`);
 }
 
 /**

@@ -95,7 +95,7 @@ export function usersView(administration) {
 
     const add = element("button", { type: "button", class: "main", click: make }, icon("add"), "New user");
     void list.load();
-    return administrationView(administration, "Users", element("div", { class: "bar" }, element("h2", {}, "Users"), add), element("div", { class: "bar tools" }, search.node), list.node);
+    return administrationView("Users", element("div", { class: "bar tools" }, search.node, add), list.node);
 }
 
 /** @param {string[]} groups */

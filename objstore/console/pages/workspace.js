@@ -1,17 +1,19 @@
 // The views of a logged-in user, by address:
 //
-//   #/                          the containers
-//   #/in/CONTAINER/FOLDER/…     the objects of a container, with names percent-encoded
-//   #/cluster, #/cluster/…      the cluster, for its administrators
+//   #/                                the buckets
+//   #/in/BUCKET/FOLDER/…              the objects of a bucket, with names percent-encoded
+//   #/of/ACCOUNT/BUCKET/FOLDER/…      the same in another account
+//   #/cluster, #/cluster/…            the cluster, for its administrators
 
 import { Account, forgetSession } from "./account.js";
 import { Administration } from "./administration.js";
+import { bucketsView } from "./buckets.js";
 import { clusterView, verdictMark } from "./cluster.js";
-import { containersView } from "./containers.js";
 import { openDialog } from "./dialogs.js";
 import { element, icon, nameOf } from "./dom.js";
 import { historyView } from "./history.js";
 import { objectsView } from "./objects.js";
+import { overviewView } from "./overview.js";
 import { RequestError } from "./requests.js";
 import { ringsView } from "./rings.js";
 import { Uploads } from "./uploads.js";
@@ -19,7 +21,16 @@ import { usersView } from "./users.js";
 
 /** @typedef {{node: HTMLElement, title: string, uploaded?: (upload: import("./uploads.js").Upload) => void}} View */
 
+const HEALTH_MS = 30000;
 const main = element("main", { id: "main", tabindex: "-1" });
+/** The pages for cluster administrators. */
+const PAGES = /** @type {const} */ ([
+    { href: "#/cluster/overview", text: "Overview", picture: "overview", view: overviewView },
+    { href: "#/cluster", text: "Status", picture: "nodes", view: clusterView },
+    { href: "#/cluster/requests", text: "Requests", picture: "chart", view: historyView },
+    { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
+    { href: "#/cluster/users", text: "Users", picture: "user", view: usersView },
+]);
 
 /**
  * @param {import("./account.js").Session} session
@@ -28,42 +39,62 @@ const main = element("main", { id: "main", tabindex: "-1" });
 export function showAccount(session, left) {
     /** @type {View | null} */
     let view = null;
-    const account = new Account(session, () => leave("Your session has ended. Log in again."));
-    const uploads = new Uploads(account, (upload) => view?.uploaded?.(upload));
-    const administration = new Administration(session);
-    const pages = /** @type {Record<string, () => View>} */ ({
-        "#/cluster": () => clusterView(administration, mark),
-        "#/cluster/requests": () => historyView(administration),
-        "#/cluster/rings": () => ringsView(administration),
-        "#/cluster/users": () => usersView(administration),
-    });
+    let hasLeft = false;
+    const expired = () => leave("Your session has ended. Log in again.");
+    const account = new Account(session, expired);
+    const uploads = new Uploads((upload) => view?.uploaded?.(upload));
+    const administration = new Administration(session, showCluster, expired);
 
     function show() {
-        const ofCluster = pages[location.hash];
-        view = ofCluster ? ofCluster() : viewOf(location.hash, account, uploads);
+        const page = PAGES.find(({ href }) => href === location.hash);
+        view = page ? page.view(administration) : viewOf(location.hash, account, uploads);
         document.title = `${view.title} – objstore`;
         main.replaceChildren(view.node);
         document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
+        markCurrent();
     }
 
-    /** @param {import("./cluster.js").ClusterReport} report */
-    function mark({ verdict }) {
-        cluster.replaceChildren(element("a", { href: "#/cluster" }, "Cluster"), verdictMark(verdict));
+    function markCurrent() {
+        const current = PAGES.find(({ href }) => href === location.hash)?.href ?? "#/";
+        links.querySelectorAll("a").forEach((link) => link.setAttribute("aria-current", link.hash === current ? "page" : "false"));
+    }
+
+    /** Adds the cluster's pages to the navigation. @param {import("./cluster.js").ClusterReport} report */
+    function showCluster({ verdict, has_users: hasUsers }) {
+        health.replaceChildren("Cluster", verdictMark(verdict));
+        if (!health.isConnected) {
+            const pages = PAGES.filter(({ text }) => hasUsers || text !== "Users");
+            links.append(health, ...pages.map(({ href, text, picture }) => element("a", { href }, icon(picture), text)));
+            markCurrent();
+            window.setTimeout(refreshHealth, HEALTH_MS);
+        }
+    }
+
+    async function refreshHealth() {
+        if (health.isConnected) {
+            await (document.hidden || administration.cluster().catch(() => {}));
+            window.setTimeout(refreshHealth, HEALTH_MS);
+        }
     }
 
     function leave(notice = "") {
+        if (hasLeft) {
+            return; // Other requests of the ended session were still under way.
+        }
+        hasLeft = true;
         uploads.stop();
         forgetSession();
         window.onhashchange = window.onbeforeunload = window.onunhandledrejection = null;
         left(notice);
     }
 
-    const name = nameOf(session.user);
-    const cluster = element("nav", { "aria-label": "Administration" });
+    const health = element("p", { class: "group" });
+    const links = element("nav", { "aria-label": "Pages" }, element("a", { href: "#/" }, icon("bucket"), "Buckets"));
     const logOut = element("button", { type: "button", class: "quiet", click: () => leave() }, "Log out");
-    const home = element("a", { href: "#/", class: "brand" }, icon("container"), "objstore");
+    const home = element("a", { href: "#/", class: "brand" }, icon("logo"), "objstore");
     const skip = element("a", { href: "#main", class: "skip", click: toMain }, "Skip to the content");
-    document.body.replaceChildren(skip, element("header", { class: "top" }, home, cluster, name, logOut), main, uploads.node);
+    const who = element("div", { class: "who" }, nameOf(session.user), logOut);
+    document.body.replaceChildren(skip, element("header", { class: "side" }, home, links, who), main, uploads.node);
     window.onhashchange = show;
     window.onunhandledrejection = ({ reason }) => {
         // A button's request failed before it opened a dialog that could show the error.
@@ -77,8 +108,8 @@ export function showAccount(session, left) {
             event.preventDefault();
         }
     };
-    // The link to the cluster pages appears only if the user is an administrator.
-    administration.cluster().then(mark, () => {});
+    // The links to the cluster pages appear only if the user is an administrator.
+    administration.cluster().catch(() => {});
     show();
 }
 
@@ -95,8 +126,10 @@ function toMain(event) {
  * @returns {View}
  */
 function viewOf(hash, account, uploads) {
-    const [kind, container, ...folders] = namesOf(hash);
-    return kind === "in" && container ? objectsView(account, uploads, container, folders.join("/")) : containersView(account);
+    const [kind, ...names] = namesOf(hash);
+    const owner = kind === "of" ? account.other(names.shift() ?? "") : account;
+    const [container, ...folders] = names;
+    return ["in", "of"].includes(kind) && container ? objectsView(owner, uploads, container, folders.join("/")) : bucketsView(account);
 }
 
 /** @param {string} hash */

@@ -1,15 +1,15 @@
-// The settings dialog of a container: its ACLs, quotas and versioning.
+// The settings dialog of a bucket: its ACLs, quotas and versioning.
 
 import { commandNote, openDialog, openForm } from "./dialogs.js";
-import { quoted } from "./administration.js";
+import { aws, quoted } from "./commands.js";
 import { element, nameOf } from "./dom.js";
 
 const PUBLIC_READ = [".r:*", ".rlistings"];
 const MIB = 1024 * 1024;
 /** Why S3 clients of other accounts cannot reach a shared container, by the result that the server reports. */
 const NAMING_PROBLEMS = new Map([
-    ["taken", "Another account has an S3 bucket with this name, so other accounts reach this container only through the Swift API."],
-    ["unavailable", "Too few servers responded to claim the S3 bucket name. Share the container again later."],
+    ["taken", "Another account has an S3 bucket with this name, so other accounts reach this bucket only through the Swift API."],
+    ["unavailable", "Too few servers responded to claim the S3 bucket name. Share the bucket again later."],
 ]);
 
 /**
@@ -17,8 +17,9 @@ const NAMING_PROBLEMS = new Map([
  *
  * @param {import("./account.js").Account} account
  * @param {string} container
+ * @param {() => void} changed
  */
-export async function openContainer(account, container) {
+export async function openSettings(account, container, changed) {
     const headers = await account.head(container);
     const known = (/** @type {string} */ name) => headers?.get(name) ?? "";
     const readers = known("x-container-read").split(",").filter(Boolean);
@@ -46,7 +47,14 @@ export async function openContainer(account, container) {
 
     const before = wanted();
     const changes = () => Object.entries(wanted()).filter(([name, value]) => value !== before[name]);
-    const command = commandNote(async () => ["swift post", quoted(container), ...changes().map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`)].join(" "));
+    const command = commandNote(async () => {
+        const swift = ["swift post", quoted(container), ...changes().map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`)].join(" ");
+        // Of these settings, only versioning has the same meaning in the S3 API.
+        const isVersioning = changes().map(([name]) => name).join() === "X-Versions-Enabled";
+        const status = `Status=${versions.checked ? "Enabled" : "Suspended"}`;
+        const s3 = isVersioning ? aws(account, container, "s3api", "put-bucket-versioning", "--bucket", container, "--versioning-configuration", status) : [];
+        return changes().length > 0 ? [...s3, ...(account.isOwn ? [swift] : [])] : [];
+    });
     openForm({
         title: "Settings",
         content: [
@@ -63,6 +71,7 @@ export async function openContainer(account, container) {
         isReady: () => (command.update(), changes().length > 0),
         run: async () => {
             const response = await account.change(container, Object.fromEntries(changes()));
+            changed();
             const problem = NAMING_PROBLEMS.get(response.headers.get("x-objstore-bucket-name") ?? "");
             if (problem) {
                 openDialog("Shared, but not through S3", element("p", {}, nameOf(container, "whole")), element("p", {}, problem));

@@ -1,0 +1,148 @@
+// The list of buckets: those of the user's account, followed by those that are shared with the user.
+
+import { badgesOf } from "./badges.js";
+import { aws, isS3Name, objstore, quoted } from "./commands.js";
+import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
+import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
+import { addressOf } from "./objects.js";
+import { removeContainer } from "./removal.js";
+import { orIfForbidden } from "./requests.js";
+import { RowList } from "./row_list.js";
+import { countText, dateText, sizeText } from "./text.js";
+
+/**
+ * A row of the list. `account` is set for a shared bucket, and the other fields for a bucket of the account's listing.
+ * `details` caches the requests for the row, which are sent when it first becomes visible.
+ *
+ * @typedef {{name: string, account?: string, count?: number, bytes?: number, last_modified?: string,
+ *     details?: [Promise<import("./account.js").Summary>, Promise<{count: number, bytes: number} | null>]}} BucketRow
+ */
+
+/**
+ * @param {import("./account.js").Account} account
+ * @returns {import("./workspace.js").View}
+ */
+export function bucketsView(account) {
+    let mayList = true;
+    const search = searchField("Filter by prefix", () => void list.load());
+    const note = element("p", { class: "faint", hidden: true });
+
+    /** @type {RowList<BucketRow>} */
+    const list = new RowList({ label: "Buckets", noun: "bucket", columns: ["Name", "Objects", "Size", "Modified", ""], cells, more, empty });
+
+    /**
+     * @param {BucketRow | undefined} last
+     * @returns {Promise<BucketRow[]>}
+     */
+    async function more(last) {
+        if (last?.account) {
+            return [];
+        }
+        const prefix = search.input.value.trim();
+        const own = await account.containers({ prefix, marker: last?.name ?? "" }).catch(orIfForbidden(null));
+        mayList = own !== null;
+        add.hidden = !mayList;
+        if (own?.length) {
+            return own;
+        }
+        const { buckets, is_complete: isComplete } = await account.shared(prefix);
+        note.hidden = isComplete;
+        note.textContent = "Some shared buckets may be missing. Type the beginning of a name to find one.";
+        return buckets;
+    }
+
+    function empty() {
+        const none = mayList ? "No buckets yet. Create one to upload files." : "No buckets are shared with you. Ask the owner of a bucket for access.";
+        return element("div", { class: "nothing" }, icon("bucket"), element("p", {}, search.input.value ? "No names start with this prefix." : none));
+    }
+
+    /** @param {BucketRow} row */
+    function cells(row) {
+        const owner = row.account ? account.other(row.account) : account;
+        const [badges, count, size] = [element("span", { class: "badges" }), element("span", { class: "number" }), element("span", { class: "number" })];
+        const actions = element("span", { class: "actions" }, row.account ? null : iconButton("remove", `Delete ${row.name}`, () => remove(row)));
+
+        /** @param {{count?: number, bytes?: number} | null} usage */
+        function show(usage) {
+            if (usage?.count !== undefined && usage.bytes !== undefined) {
+                count.textContent = countText(usage.count, "object");
+                size.textContent = sizeText(usage.bytes);
+            }
+        }
+
+        // The bucket itself has the current numbers. Those in the account's listing lag behind.
+        show(row);
+        const [summary, usage] = (row.details ??= [owner.summary(row.name), owner.usage(row.name)]);
+        summary.then((found) => badges.replaceChildren(...badgesOf(found)), () => {});
+        usage.then(show, () => {});
+        return [
+            element("span", { class: "main-cell" }, icon("bucket"), element("a", { href: addressOf(owner, row.name) }, nameOf(row.name)), badges),
+            count,
+            size,
+            element("span", { class: "date" }, row.account ? `Shared by ${owner.shortName}` : dateText(row.last_modified ?? "")),
+            actions,
+        ];
+    }
+
+    /** @param {BucketRow} row */
+    async function remove(row) {
+        const [first] = await account.allVersions(row.name);
+        confirmRemoval({
+            title: "Delete this bucket?",
+            name: row.name,
+            explanation: first ? "All its objects, including earlier versions, will be permanently deleted." : "The bucket is empty.",
+            holdsSomething: first !== undefined,
+            command: [...aws(account, row.name, "s3", "rb", "--force", `s3://${row.name}`), ...objstore(account, "rm", "-r", row.name)],
+            async run(say) {
+                await removeContainer(account, row.name, (count) => say(`${countText(count, "object")} deleted …`));
+                list.drop(row);
+            },
+        });
+    }
+
+    const add = element("button", { type: "button", class: "main", click: () => openNewBucket(account, () => list.load()) }, icon("add"), "New bucket");
+    void list.load();
+    return {
+        title: "Buckets",
+        node: element("div", { class: "view" }, element("div", { class: "bar" }, element("h1", {}, "Buckets")), element("div", { class: "bar tools" }, search.node, add), note, list.node),
+    };
+}
+
+/**
+ * @param {import("./account.js").Account} account
+ * @param {() => Promise<void>} created
+ */
+function openNewBucket(account, created) {
+    const field = element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", required: true, dir: "auto" });
+    const name = () => field.value.trim();
+    const versions = element("input", { type: "checkbox" });
+    const advice = element("p", { class: "faint" });
+    const command = commandNote(async () => {
+        const bucket = name() || "my-bucket";
+        const versioning = aws(account, bucket, "s3api", "put-bucket-versioning", "--bucket", bucket, "--versioning-configuration", "Status=Enabled");
+        const swift = `swift post ${quoted(bucket)}${versions.checked ? " -H 'X-Versions-Enabled: true'" : ""}`;
+        return isS3Name(bucket) ? [[...aws(account, bucket, "s3", "mb", `s3://${bucket}`), ...(versions.checked ? versioning : [])].join("\n")] : [swift];
+    });
+    openForm({
+        title: "New bucket",
+        content: [element("label", {}, "Name", field), advice, element("label", { class: "check" }, versions, "Keep earlier versions of replaced and deleted objects"), command.node],
+        action: "Create",
+        isReady() {
+            const isOdd = name() !== "" && !isS3Name(name());
+            advice.className = isOdd ? "doubtful" : "faint";
+            advice.textContent = `${isOdd ? "S3 clients may refuse this name. " : ""}Use 3 to 63 lower-case letters, digits, hyphens and dots.`;
+            command.update();
+            return name() !== "";
+        },
+        async run() {
+            if (name().includes("/")) {
+                throw new Error("A bucket name cannot contain a slash.");
+            }
+            if (await account.head(name())) {
+                throw new Error("A bucket with this name already exists.");
+            }
+            await account.makeContainer(name(), versions.checked);
+            await created();
+        },
+    });
+}

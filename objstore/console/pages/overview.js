@@ -1,0 +1,115 @@
+// The overview for administrators: health, capacity, stored objects, current traffic, and a grid of nodes and drives.
+
+import { administrationView, keepFresh, replaceContent } from "./administration.js";
+import { driveUsage, nodeMark, summary, verdictMark } from "./cluster.js";
+import { element, icon, nameOf } from "./dom.js";
+import { openDrive } from "./drives.js";
+import { CHARTS, chartOf, fitted, sizeRate } from "./history.js";
+import { countText, numberText, sizeText, timeText } from "./text.js";
+
+/** @typedef {import("./cluster.js").ClusterReport} ClusterReport */
+/** @typedef {import("./history.js").Span} Span */
+
+const STATUS_MS = 10000;
+const TOTALS_MS = 15000;
+const NEARLY_FULL = 90;
+const rate = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 });
+
+/**
+ * Each part has its own request, so that a slow or failed one does not hide the others.
+ *
+ * @param {import("./administration.js").Administration} administration
+ * @returns {import("./workspace.js").View}
+ */
+export function overviewView(administration) {
+    const [health, capacity, stored, traffic] = [tile("Health"), tile("Capacity"), tile("Objects"), tile("Traffic")];
+    const grid = element("ul", { class: "grid", "aria-label": "Nodes" });
+    const charts = element("div", { class: "charts" });
+    const tiles = element("div", { class: "tiles" }, ...[health, capacity, stored, traffic].map((each) => each.parentElement));
+    const heading = element("div", { class: "line" }, element("h2", {}, "Nodes and drives"), element("a", { href: "#/cluster" }, "Manage"));
+    const content = element("div", { class: "sheet" }, tiles, element("section", { class: "card" }, heading, grid), charts);
+
+    const refresh = keepFresh(health, STATUS_MS, async () => {
+        const report = await administration.cluster();
+        replaceContent(health, healthOf(report));
+        capacity.replaceChildren(...capacityOf(report));
+        replaceContent(grid, report.nodes.map((node) => nodeItem(node, (drive) => openDrive(administration, node.name, drive, refresh))));
+    });
+    keepFresh(stored, TOTALS_MS, async () => {
+        const { buckets, objects, bytes, is_complete: isComplete } = await administration.ask("GET", "totals");
+        const note = isComplete ? "Recent changes appear with a delay." : "Some drives were not counted.";
+        stored.replaceChildren(figure(numberText(objects)), detail(`${sizeText(bytes)} in ${countText(buckets, "bucket")}`), detail(note));
+    });
+    keepFresh(traffic, TOTALS_MS, async () => {
+        /** @type {{spans: Span[], notes: string[]}} */
+        const { spans, notes } = await administration.ask("GET", "traffic");
+        const shown = fitted(spans);
+        traffic.replaceChildren(...trafficOf(shown.at(-1)), ...notes.map(detail));
+        charts.replaceChildren(...(shown.length > 0 ? [CHARTS.requests, CHARTS.throughput].map((chart) => chartOf(chart, shown)) : []));
+    });
+    return administrationView("Overview", content);
+}
+
+/** Creates a tile and returns its body. @param {string} title */
+function tile(title) {
+    const body = element("div", {}, detail("Loading …"));
+    element("section", { class: "card tile", "aria-label": title }, element("h2", {}, title), body);
+    return body;
+}
+
+/** @param {...(Node | string)} content */
+const figure = (...content) => element("p", { class: "figure" }, ...content);
+/** @param {string} text */
+const detail = (text) => element("p", { class: "faint" }, text);
+/** @param {string} text */
+const unit = (text) => element("span", { class: "faint" }, ` ${text}`);
+
+/** @param {ClusterReport} report */
+function healthOf({ verdict, reasons, nodes }) {
+    const drives = nodes.flatMap((node) => node.drives.map((drive) => node.state === "ready" && !drive.problem));
+    const running = nodes.filter(({ state }) => state === "ready").length;
+    const counts = `${running} of ${countText(nodes.length, "node")} and ${drives.filter(Boolean).length} of ${countText(drives.length, "drive")} online`;
+    const problems = element("a", { href: "#/cluster", "aria-label": "Show the problems" }, `Show ${countText(reasons.length, "problem")}`);
+    return [figure(verdictMark(verdict)), element("p", {}, summary(verdict, reasons)), detail(counts), ...(reasons.length > 0 ? [problems] : [])];
+}
+
+/** @param {ClusterReport} report */
+function capacityOf({ nodes }) {
+    const drives = nodes.flatMap((node) => node.drives).filter(({ problem }) => !problem);
+    // Each drive reports its whole file system, which several drives may share.
+    const sum = (/** @type {"size_bytes" | "free_bytes"} */ field) => Math.round(drives.reduce((total, drive) => total + drive[field] / (drive.sharing ?? 1), 0));
+    const [size, free] = [sum("size_bytes"), sum("free_bytes")];
+    return [
+        figure(sizeText(free), unit("free")),
+        element("meter", { min: 0, max: 100, high: NEARLY_FULL, optimum: 0, value: size ? (100 * (size - free)) / size : 0, "aria-label": "Space used" }),
+        detail(`${sizeText(size - free)} used of ${sizeText(size)}, with all replicas and other files`),
+    ];
+}
+
+/** @param {Span | undefined} minute the most recent minute that has data */
+function trafficOf(minute) {
+    if (!minute) {
+        return [figure("–"), detail("Statistics appear after the first minute.")];
+    }
+    const { began_s: began, requests, failed, received_bytes: received, sent_bytes: sent } = minute;
+    return [
+        figure(requests >= 6000 ? numberText(Math.round(requests / 60)) : rate.format(requests / 60), unit("requests/s")),
+        detail(`${sizeRate(received / 60)} in, ${sizeRate(sent / 60)} out`),
+        element("p", { class: failed > 0 ? "wrong" : "faint" }, `${countText(failed, "failed request")} at ${timeText(began)}`),
+    ];
+}
+
+/**
+ * @param {import("./cluster.js").ClusterNode} node
+ * @param {(drive: import("./cluster.js").Drive) => void} open
+ */
+function nodeItem({ name, state, drives }, open) {
+    const buttons = drives.map((drive) => {
+        const percent = driveUsage(drive);
+        const colour = drive.problem ? "bad" : state !== "ready" || percent >= NEARLY_FULL || drive.is_drained ? "doubtful" : "good";
+        const text = drive.problem ? drive.problem.split(":")[0] : drive.is_drained ? "drained" : `${percent} % used`;
+        const properties = { type: "button", class: `slot ${colour}`, "aria-label": `Drive ${name}/${drive.name}`, title: drive.problem || null, click: () => open(drive) };
+        return element("button", properties, icon("drive"), nameOf(drive.name), element("span", {}, text));
+    });
+    return element("li", {}, element("div", { class: "line" }, element("h3", {}, nameOf(name)), nodeMark(state)), element("div", { class: "slots" }, ...buttons));
+}

@@ -1,0 +1,52 @@
+// Requests for S3's subresources, such as a bucket's policy or lifecycle rules, with the rights of the logged-in user.
+// The proxy runs the S3 operation itself (s3/swift_subresources.py), so validation and errors are those of the S3 API.
+
+import { RequestError, meaningOf } from "./requests.js";
+
+/** An error of the S3 API. `code` is its name there, such as "NoSuchBucketPolicy". */
+export class S3Error extends RequestError {
+    /**
+     * @param {string} message
+     * @param {number} status
+     * @param {string} code
+     */
+    constructor(message, status, code) {
+        super(message, status);
+        this.code = code;
+    }
+}
+
+/**
+ * Sends the request, and returns the response as text and, if it is XML, as a document. Throws S3Error.
+ *
+ * This uses XMLHttpRequest, because the Content-Security-Policy forbids DOMParser.
+ *
+ * @param {import("./account.js").Account} account
+ * @param {"GET" | "PUT" | "DELETE"} method
+ * @param {string} bucket
+ * @param {string} subresource such as "policy"
+ * @param {{key?: string, versionId?: string, body?: string, headers?: Record<string, string>}} [more] key selects an object
+ * @returns {Promise<{text: string, xml: Document | null}>}
+ */
+export async function s3Request(account, method, bucket, subresource, { body, headers = {}, ...target } = {}) {
+    const query = new URLSearchParams({ s3: subresource, method, ...target });
+    const request = new XMLHttpRequest();
+    await new Promise((resolve) => {
+        request.addEventListener("loadend", resolve);
+        request.open(method === "GET" ? "GET" : "POST", `${account.urlOf(bucket)}?${query}`);
+        for (const [name, value] of Object.entries({ ...headers, "X-Auth-Token": account.session.token, "Cache-Control": "no-cache" })) {
+            request.setRequestHeader(name, value);
+        }
+        request.send(body);
+    });
+    const { status, responseText: text, responseXML: xml } = request;
+    if (status >= 200 && status < 300) {
+        return { text, xml };
+    }
+    if (status === 403) {
+        // S3 reports an ended session as AccessDenied. This request ends the session in the page too.
+        await account.ask("HEAD", "").catch(() => {});
+    }
+    const field = (/** @type {string} */ name) => xml?.querySelector(name)?.textContent ?? "";
+    throw new S3Error(field("Message") || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));
+}
