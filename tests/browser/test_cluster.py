@@ -59,3 +59,27 @@ def test_requests_of_the_day_are_drawn_and_told_by_the_hour(operator, cluster):
     shown = r"\b1,[2-9][0-9]{2}\b"
     until(lambda: re.search(shown, operator.page()), "the requests of the hour are told")
     assert operator.complaints() == []
+
+
+@pytest.mark.long
+def test_the_overview_shows_health_totals_drives_and_traffic(operator, cluster):
+    cluster.request("PUT", "/counted")
+    operator.follows("Overview")
+    for text in ("1 of 1 node and 1 of 1 drive online", " used of ", "requests/s"):
+        operator.sees(text)
+    until(lambda: re.search(r" in [1-9][0-9]* bucket", operator.page()), "the buckets are counted", patience_s=120)
+    operator.presses("Drive n1/d1")
+    operator.sees("Partitions with data")
+    assigned = re.search(r"([0-9]+) in the object ring", operator.page())[1]
+    operator.presses("Close")
+    operator.follows("Rings")
+    operator.sees(f"\t{assigned}\t{assigned}")
+    operator.follows("Requests")
+    operator.presses("24 hours")
+    pressed = "return document.querySelector('[aria-pressed=true]')?.textContent"
+    until(lambda: operator.runs(pressed) == "24 hours", "the range is chosen")
+    operator.sees("Latency")
+    # The lines span the whole width, although the cluster is only minutes old.
+    share = "const svg = document.querySelector('.plot svg'); return svg.getBBox().width / svg.viewBox.baseVal.width"
+    assert operator.runs(share) == 1
+    assert operator.complaints() == []

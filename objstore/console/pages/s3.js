@@ -39,7 +39,8 @@ export async function s3Request(account, method, bucket, subresource, { body, he
         }
         request.send(body);
     });
-    const { status, responseText: text, responseXML: xml } = request;
+    const { status, responseText: text } = request;
+    const xml = text.startsWith("<") ? request.responseXML : null; // Parsing an empty body would log an error.
     if (status >= 200 && status < 300) {
         return { text, xml };
     }
