@@ -63,7 +63,7 @@ def test_a_container_is_made_filled_and_deleted_by_its_name(owner, ask, tmp_path
     owner.sees("1 of 1 file uploaded")
     assert ask("GET", "/photos/cat.txt")[::2] == (200, b"meow")
     until(lambda: owner.names() == ["cat.txt"], "it is listed")
-    owner.follows("Buckets")
+    owner.follows("objstore")
     owner.presses("Delete photos")
     owner.types("Type or paste its name to confirm", "photo")
     assert owner.runs("return document.querySelector('dialog [type=submit]').disabled")
