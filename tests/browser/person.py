@@ -23,7 +23,7 @@ from tests.support.cluster import until
 T = TypeVar("T")
 _FLAGS = (
     "--headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-dev-shm-usage --no-proxy-server "
-    "--disable-background-networking --disable-component-update --disable-sync --hide-scrollbars"
+    "--disable-background-networking --disable-component-update --disable-sync --hide-scrollbars --window-size=1280,900"
 )
 _numbers = itertools.count(1)
 _NAMED = """
