@@ -91,7 +91,10 @@ def make_app(
     }
     repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
-    return service.node.app(handlers, replicating, repair.handlers)
+    app = service.node.app(handlers, replicating, repair.handlers)
+    if service.reports is not None:
+        app.resources.callback(service.reports.close)
+    return app
 
 
 @reads(ContainerServerSettings)

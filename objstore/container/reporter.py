@@ -56,6 +56,7 @@ class CountReporter:
         self._logger = logger
         self._noted: dict[str, tuple[BackendPath, ContainerBroker]] = {}
         self._is_running = False
+        self._is_closed = False
 
     def note(self, path: BackendPath, broker: ContainerBroker) -> None:
         """Records that a container's rows have changed. Never blocks."""
@@ -83,6 +84,10 @@ class CountReporter:
         broker.reported(*current_state(info))
         return True
 
+    def close(self) -> None:
+        """Starts no further report. The updater finds the containers that were not reported."""
+        self._is_closed = True
+
     def _run(self) -> None:
         try:
             while self._noted:
@@ -95,7 +100,7 @@ class CountReporter:
 
     def _report_one(self, path: BackendPath, broker: ContainerBroker) -> None:
         try:
-            if not self._is_handoff(path.device, int(path.partition)):
+            if not self._is_closed and not self._is_handoff(path.device, int(path.partition)):
                 self.report(path, broker)
         except Exception as error:  # One failure must not prevent the reports of the other containers.
             self._logger.warning("container=%r error=%r: counts not reported to the account", path.name, error)

@@ -130,6 +130,13 @@ class Databases:
             handle = self._evicted.popleft()
             self.threads.release_later(device_path_of(handle.path), handle.close)
 
+    def close(self) -> None:
+        """Closes the idle files and ends the threads."""
+        self.handles.close()
+        self.close_evicted()
+        self.tails.close()
+        self.threads.close()
+
 
 class Database:
     """A database that may or may not exist. An instance is cheap to create and keeps no file open."""

@@ -113,7 +113,7 @@ class DatabaseServer:
         replicate: The handler of REPLICATE.
         own_handlers: See BackendApp.
         """
-        return BackendApp(
+        app = BackendApp(
             self.databases.kind.server,
             {
                 method: self._with_sync_state(method, self._with_leases(method, handler))
@@ -127,6 +127,9 @@ class DatabaseServer:
             replication_server=self.settings.replication_server,
             logger=self.databases.logger,
         )
+        app.resources.callback(self.devices.close)
+        app.resources.callback(self.databases.close)
+        return app
 
     def _with_sync_state(self, method: str, handler: Handler) -> Handler:
         """Wraps a handler so that it reports whether this replica is in sync, and the primaries

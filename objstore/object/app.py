@@ -126,6 +126,8 @@ def build(
         replication_server=settings.replication_server,
         logger=context.logger,
     )
+    for resource in (devices, threads, replication.threads, context.changes):
+        app.resources.callback(resource.close)
     return app
 
 

@@ -385,7 +385,7 @@ class ThreadPool:
     """A bounded pool of native threads for disk work that can stall.
 
     Each drive has its own pools, so a slow drive delays only its own requests. Threads start on first use, and
-    therefore after any fork. They end when the pool is garbage collected.
+    therefore after any fork. They end when the pool is closed or garbage collected.
 
     busy: The number of jobs that have not ended.
     """
@@ -432,6 +432,11 @@ class ThreadPool:
         if job.is_handed_back:
             job.ended()
         return job, True
+
+    def close(self) -> None:
+        """Ends the threads after the jobs that are queued now. A later job starts a new thread."""
+        _end_threads(self._jobs, self._started)
+        self._started = 0
 
     def _submit(self, job: ThreadJob[Any]) -> None:
         waker = _Waker.of_this_process()

@@ -135,6 +135,11 @@ class Tails:
         if len(self._idle) > self._limit:
             self._evict(self._idle.pop(next(iter(self._idle))))
 
+    def close(self) -> None:
+        """Evicts all idle tails."""
+        while self._idle:
+            self._evict(self._idle.popitem()[1])
+
 
 def _identity_of(status: os.stat_result) -> tuple[int, int]:
     return status.st_dev, status.st_ino

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack
 
 from objstore import __version__
 from objstore.http.status import HTTPStatus
@@ -25,6 +26,7 @@ class BackendApp:
     handlers: The handler of each method.
     replication_handlers: The handlers of REPLICATE and similar methods.
     replication_server: True serves only the replication handlers and OPTIONS, False hides them, and None serves all.
+    resources: What close() releases, in reverse order. The code that builds the application adds to it.
     """
 
     def __init__(
@@ -49,6 +51,15 @@ class BackendApp:
             self._handlers.update(own_handlers)
         self._server = f"{server_type}-server/{__version__}"
         self._logger = logger
+        self.resources = ExitStack()
+
+    def close(self) -> None:
+        """Ends the background work and threads, and closes the idle files. Call this after the server has stopped.
+
+        Only a process that outlives its server needs this. The handlers form reference cycles, and timers refer to
+        them, so the garbage collector would release these resources much later.
+        """
+        self.resources.close()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         request = Request(environ)

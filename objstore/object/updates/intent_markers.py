@@ -55,6 +55,7 @@ class _Device:
     failed_ns: int = 0
     is_renewing: bool = False
     is_settling: bool = False
+    is_closed: bool = False
 
     def oldest_ns(self) -> int:
         """Returns the start time of the oldest open or failed change, or 0 if there is none."""
@@ -139,12 +140,22 @@ class OpenChanges:
                 self._leave_later(device, state)
             state.failed_ns = min(began_ns, state.failed_ns or began_ns)
 
+    def close(self) -> None:
+        """Leaves the markers that are not in use to the updater, as the end of the process would."""
+        for device, state in list(self._devices.items()):
+            if not state.began and state.saying is None and not state.is_renewing:
+                del self._devices[device]
+                state.is_closed = True
+                self._threads.release_later(device, state.mark.abandon)
+
     def _advance_later(self, device: str, state: _Device) -> None:
         state.is_settling = True
         self._later(ADVANCE_S, lambda: spawn(self._advance, device, state))
 
     def _advance(self, device: str, state: _Device) -> None:
         """Advances the marker to the oldest change that is open now."""
+        if state.is_closed:
+            return
         with suppress(OSError, DomainError):
             # A marker that cannot be written covers too much, which is harmless.
             oldest_ns = state.oldest_ns()
@@ -195,7 +206,7 @@ class OpenChanges:
     def _renew(self, device: str, state: _Device) -> None:
         """Replaces the marker. Failed changes stay in the old one, and the new one covers the open changes before the
         old is released."""
-        if state.is_renewing:
+        if state.is_renewing or state.is_closed:
             return
         state.is_renewing = True
         try:

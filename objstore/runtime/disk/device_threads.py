@@ -145,6 +145,12 @@ class DeviceThreads:
         finally:
             self.release(device, partial(manager.__exit__, None, None, None))
 
+    def close(self) -> None:
+        """Ends all threads after their queued work."""
+        for threads in (*self._threads.values(), self._of_no_drive):
+            for pool in (threads.long, threads.reads, threads.writes):
+                pool.close()
+
     def _start(self, device: str, function: Callable[[], T], call: DriveCall, *, is_short: bool) -> ThreadJob[T]:
         threads = self._of(device)
         drive = threads.drive

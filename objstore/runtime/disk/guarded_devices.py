@@ -48,6 +48,10 @@ class GuardedDevices(Devices):
         known = self._checked.get(device)
         return known is not None and green.monotonic() < known.until
 
+    def close(self) -> None:
+        """Ends the threads that check the drives."""
+        self._threads.close()
+
     def _check(self, device: str) -> str:
         self._checked.pop(device, None)
         identity = _identity(f"{self.root}/{device}")
