@@ -5,20 +5,23 @@ import os
 
 import pytest
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
 
-from objstore.http.client.pool import ConnectionPool
-from objstore.runtime import green
-from tests.support import tiers
+from tests.support import idle_clock, tiers
 from tests.support.packages import programs
+
+idle_clock.install()
+
+from objstore.runtime import green  # noqa: E402
+
+# With the default of 700 allocations between collections, the garbage collector takes a tenth of the CPU time.
+gc.set_threshold(50_000)
 
 # On a busy machine any example can be slow once, which Hypothesis would report as a failure.
 settings.register_profile("objstore", deadline=None)
 settings.load_profile("objstore")
 
-_NEW_FILES_BEFORE_COLLECTING = 300
-_IDLE_CONNECTIONS_MAX = 200
 _HERE = os.getpid()
-_files_after_collecting = 0
 _patch_sockets = green.patch_sockets
 
 
@@ -32,6 +35,13 @@ def _patch_sockets_of_other_processes() -> None:
 green.patch_sockets = _patch_sockets_of_other_processes
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "drive_threads: the module's disk calls never run in the hub (inline_drives.py)")
+    if tiers.is_default(config):
+        # Hypothesis parses every imported module for constants to try as inputs, which takes seconds in each process.
+        providers.is_local_module_file = lambda path: False
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
     """Runs before -m selects tests. A single case that is named on the command line keeps its own markers."""
@@ -43,26 +53,6 @@ def pytest_collection_finish():
     """Modules and test items live until the end, so the garbage collector need not examine them again."""
     gc.collect()
     gc.freeze()
-
-
-@pytest.fixture(autouse=True)
-def _close_files_of_stopped_servers():
-    """Servers that ran in this process keep their databases open until they are collected, and a process of this size
-    rarely runs a full collection by itself."""
-    global _files_after_collecting
-    if len(os.listdir("/proc/self/fd")) > _files_after_collecting + _NEW_FILES_BEFORE_COLLECTING:
-        gc.collect()
-        _files_after_collecting = len(os.listdir("/proc/self/fd"))
-
-
-@pytest.fixture(autouse=True)
-def _close_idle_connections():
-    """A proxy keeps its idle connections for 45 seconds. Tests that each create a proxy would meanwhile exhaust the
-    file descriptors of the process."""
-    yield
-    if ConnectionPool.idle_in_all() > _IDLE_CONNECTIONS_MAX:
-        for pool in list(ConnectionPool._all):
-            pool.close()
 
 
 @pytest.fixture(scope="session")

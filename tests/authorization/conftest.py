@@ -2,6 +2,7 @@ import pytest
 
 from tests.authorization.world import World
 from tests.support.both_apis import Site
+from tests.support.inline_drives import inline_drives  # noqa: F401
 from tests.support.storage_nodes import StorageNodes
 
 

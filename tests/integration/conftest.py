@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.capabilities import restore_capabilities  # noqa: F401
+from tests.support.inline_drives import inline_drives  # noqa: F401
 from tests.support.storage_nodes import StorageNodes
 
 

@@ -17,7 +17,8 @@ import shutil
 import socket
 import tempfile
 from array import array
-from contextlib import ExitStack
+from collections import deque
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from unittest.mock import patch
 
@@ -32,10 +33,12 @@ from objstore.proxy.app import app_factory as proxy_factory
 from objstore.ring.formats.ring_file import save
 from objstore.ring.model import HASH_BITS, Ring, RingHeader
 from objstore.runtime import green
+from tests.support import idle_clock
 from tests.support.pipeline import make_environ
 from tests.support.rings import make_device
 
 _numbers = itertools.count()
+_CONNECTED_PROXIES = 4
 PART_POWER = 4
 KINDS = {"account": account_factory, "container": container_factory, "object": object_factory}
 SWIFT_CONF = """[swift-hash]
@@ -56,7 +59,7 @@ class _Service:
 
 
 PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeout": "10", "conn_timeout": "10"}
-"""Long proxy timeouts, so that no node counts as unresponsive on a busy machine. Tests of timeouts use shorter ones."""
+"""The default timeouts of the proxy. Tests with unresponsive nodes use shorter ones."""
 
 
 class StorageNodes:
@@ -73,6 +76,7 @@ class StorageNodes:
         self.proxy_settings = {"account_autocreate": "yes", **PATIENT, **proxy_settings}
         self._services = {}
         self._stack = ExitStack()
+        self._proxy_pools = deque()
         self.seen = []
         self.unknown_methods = set()
         """Methods that the servers reject with 405, as servers of other releases do."""
@@ -80,6 +84,7 @@ class StorageNodes:
         """Selects the requests that the servers reject with 503."""
 
     def __enter__(self):
+        self._stack.enter_context(idle_clock.running())
         consistency = self.proxy_settings.get("consistency", "available")
         (self.directory / "swift.conf").write_text(f"{SWIFT_CONF}[objstore]\nconsistency = {consistency}\n")
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
@@ -98,6 +103,8 @@ class StorageNodes:
     def __exit__(self, *_):
         for node in range(self.node_count):
             self.stop(node)
+        for pool in self._proxy_pools:
+            pool.close()
         self._stack.close()
 
     def port(self, node, kind):
@@ -129,8 +136,9 @@ class StorageNodes:
                     conf["report_interval"] = "0.02"
                 if kind != "account":
                     conf["container_update_timeout" if kind == "object" else "node_timeout"] = self.row_timeout
-                app = self._recorded(kind, node, factory({"swift_dir": str(self.directory)}, **conf))
-                service.server = Server(service.listener, app, logger=logging.getLogger("test"))
+                app = self._stack.enter_context(closing(factory({"swift_dir": str(self.directory)}, **conf)))
+                recorded = self._recorded(kind, node, app)
+                service.server = Server(service.listener, recorded, logger=logging.getLogger("test"))
                 service.task = green.spawn(service.server.serve)
         green.sleep(0)  # Let the servers start. One that is stopped earlier would close its listener.
 
@@ -189,7 +197,12 @@ class StorageNodes:
         return [environ for seen_kind, _, seen, _, environ in self.seen if (seen_kind, seen) == (kind, method)]
 
     def proxy(self, **settings):
-        return ProxyClient(proxy_factory({"swift_dir": str(self.directory)}, **self.proxy_settings | settings))
+        """Returns a new proxy. Proxies that were created long before it lose their idle connections."""
+        app = proxy_factory({"swift_dir": str(self.directory)}, **self.proxy_settings | settings)
+        self._proxy_pools.append(app._services.caller.pool)
+        if len(self._proxy_pools) > _CONNECTED_PROXIES:
+            self._proxy_pools.popleft().close()
+        return ProxyClient(app)
 
 
 STRONG = {"consistency": "strong", "post_quorum_timeout": "0.1", "lend_timeout": "0.2", "concurrency_timeout": "0.2"}

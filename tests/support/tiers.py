@@ -14,6 +14,11 @@ import pytest
 SAMPLE_ONE_IN = 4
 
 
+def is_default(config):
+    """Returns whether this run leaves out the long tests."""
+    return config.option.markexpr == "not long"
+
+
 def mark_long_cases(items):
     """Raises UsageError if long_except names a case that does not exist, because the test would then never run by
     default."""

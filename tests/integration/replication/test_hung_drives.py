@@ -36,6 +36,7 @@ from tests.support.wsgi import call
 from tests.unit.object import test_ssync as ssync
 from tests.unit.replication.databases import test_receiver as db_rpc
 
+pytestmark = pytest.mark.drive_threads
 containers, nodes = at_rest.containers, at_rest.nodes
 HANGING_RSYNC = ["sleep", "600"]
 
