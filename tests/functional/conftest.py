@@ -19,6 +19,7 @@ from tests.functional.api import Swift
 from tests.functional.pipelines import with_optional_filters
 from tests.support.cluster import Cluster
 from tests.support.memory_cluster import object_files, use_memory_engine
+from tests.support.quiet_daemons import quiet_daemons
 
 USERS = {
     "owner": ("black:owner", "key-of-the-owner-0123456789", ".admin"),
@@ -57,9 +58,7 @@ def our_cluster(request, tmp_path_factory):
     for name, key, group in USERS.values():
         cluster.add_user(name, key, *([group] if group else []))
     with_optional_filters(cluster)
-    for kind in ("account", "container", "object"):
-        # What the suite makes need not be compared again every half minute.
-        cluster.configure(f"{kind}-replicator", "interval", 3600, kind=kind)
+    quiet_daemons(cluster)
     if is_in_memory:
         use_memory_engine(cluster, interval_s=10)
         cluster.wait_for_slow_nodes()

@@ -14,6 +14,7 @@ from tests.replay.run import run_case
 from tests.replay.scope import load_scope
 from tests.replay.world import TEMPAUTH_SETTINGS, Target
 from tests.support.cluster import Cluster
+from tests.support.quiet_daemons import quiet_daemons
 
 CASES = load_folder(Path(__file__).parents[1] / "vectors" / "http")
 _SCOPE = load_scope()
@@ -28,6 +29,7 @@ def recorded_cluster(directory: Path, *, is_replicated: bool = True) -> Cluster:
     else:
         policies = [policy.partition(":")[0] + ":1" for policy in _POLICIES]
         cluster = Cluster(directory, nodes=1, replicas=1, policies=policies, reads_drives=True)
+        quiet_daemons(cluster)
     cluster.configure("app:proxy-server", "account_autocreate", "true")
     cluster.configure("app:proxy-server", "allow_account_management", "true")
     with_optional_filters(cluster)

@@ -8,6 +8,7 @@ from tests.replay.world import TEMPAUTH_SETTINGS
 from tests.s3_replay.cases import load_folder
 from tests.s3_replay.run import Endpoint, Exceptions, run_case
 from tests.support.cluster import Cluster
+from tests.support.quiet_daemons import quiet_daemons
 
 pytestmark = pytest.mark.cluster
 
@@ -24,6 +25,7 @@ def endpoint(tmp_path_factory):
     for key, value in TEMPAUTH_SETTINGS.items():
         cluster.configure("filter:tempauth", key, value)
     cluster.configure("filter:s3api", "allow_signature_v2", "yes")
+    quiet_daemons(cluster)
     with cluster:
         yield Endpoint(*cluster.address)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from functools import cache
 
 from objstore.ring.builder.device_search import SEARCH_FORM
 from objstore.ring.builder.new_device import DEVICE_FORM
@@ -81,6 +82,7 @@ _CHANGEABLE = ("ip", "port", "replication_ip", "replication_port", "device", "me
 _PROGRAM = "objstore-ring-builder"
 
 
+@cache
 def make_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         _PROGRAM,

@@ -3,6 +3,8 @@
 import socket
 import time
 
+import pytest
+
 from objstore.config.cluster import Cluster
 from objstore.container.app import make_app
 from objstore.container.settings import ContainerServerSettings
@@ -11,6 +13,7 @@ from objstore.runtime.clock import SystemClock
 from tests.support.backends import POLICIES, SECRETS
 from tests.support.wsgi import call
 
+pytestmark = pytest.mark.usefixtures("idle_time")
 TRIPWIRE_S = 5.0
 
 

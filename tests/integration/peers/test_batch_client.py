@@ -12,6 +12,8 @@ from objstore.wire.batch import REQUESTS_AT_MOST, BatchItemResponse, encode_resp
 from tests.support.clock import SimClock
 from tests.support.raw_peers import raw_peer
 
+pytestmark = pytest.mark.usefixtures("idle_time")
+
 
 def said(status, body=b""):
     return b"HTTP/1.1 %d Said\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body)

@@ -13,6 +13,7 @@ from objstore.runtime import green
 from tests.support.clock import SimClock
 from tests.support.raw_peers import raw_node, raw_peer
 
+pytestmark = pytest.mark.usefixtures("idle_time")
 PATIENT = Timeouts(20.0, 20.0)
 NO_PATIENCE = Timeouts(20.0, 0.05)
 ENDLESS = (b"1ff\r\n" + b"x" * 511 + b"\r\n") * 1000

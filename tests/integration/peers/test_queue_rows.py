@@ -12,6 +12,7 @@ from tests.support.objects import ts
 from tests.support.raw_peers import raw_peer
 from tests.support.rings import ring_of
 
+pytestmark = pytest.mark.usefixtures("idle_time")
 TAKEN, REFUSED, UNKNOWN = "202 Accepted", "507 Insufficient Storage", "405 Method Not Allowed"
 
 

@@ -4,6 +4,8 @@ import json
 from array import array
 from contextlib import ExitStack
 
+import pytest
+
 from objstore.container.passes.update.daemon import ContainerUpdater
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.broker import ContainerBroker
@@ -19,6 +21,7 @@ from tests.support.databases import VECTORS, container_databases
 from tests.support.passes import make_runner
 from tests.support.rings import make_device
 
+pytestmark = pytest.mark.usefixtures("idle_time")
 RECORDS = [
     record
     for record in map(json.loads, (VECTORS.parent / "wire" / "updater.jsonl").read_text().splitlines())

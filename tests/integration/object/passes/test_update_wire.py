@@ -28,6 +28,7 @@ from tests.support.passes import make_runner
 from tests.support.rings import make_device
 from tests.unit.object.test_wire import VECTORS
 
+pytestmark = pytest.mark.usefixtures("idle_time")
 PART_POWER = 8
 PRIMARIES = {"sdb2": 0, "sdb3": 1, "sdb4": 2}
 ADDED = {"host", "accept-encoding", "user-agent", "x-backend-accept-redirect", "x-backend-accept-quoted-location"}

@@ -43,6 +43,7 @@ def test_a_delete_that_is_refused_changes_nothing_that_others_see(strong_nodes, 
     while "over" not in seen:
         answer = second.get(CONTAINER)
         seen.add((answer.status, answer.headers.get(COLOUR)))
+        green.sleep(0.05)
     assert outcome.join() == 409
     assert seen - {"over"} == {(200, "blue")}
     assert second.get(CONTAINER).headers[COLOUR] == "blue"
