@@ -12,10 +12,11 @@ from enum import Enum
 from typing import NamedTuple
 
 from objstore.authz.policy.condition_keys import REQUEST_TAG, REQUEST_TAG_KEYS
+from objstore.core.version_names import NULL_MARK
 
 Values = Mapping[str, tuple[str, ...]]
 """Values by condition key, in lower case."""
-NULL_VERSION_MARK = "x-object-sysmeta-objstore-null-version"
+NULL_VERSION_MARK = NULL_MARK
 """A header of a stored version whose id is `null` to S3, although the Swift API names it by its timestamp."""
 
 

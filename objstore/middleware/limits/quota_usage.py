@@ -9,9 +9,9 @@ from __future__ import annotations
 from objstore.core.info import ContainerInfo
 from objstore.core.quota import CONTAINER_QUOTA, NO_QUOTA, QuotaAllowance, QuotaUsage, limit_of
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID, hidden_container
+from objstore.core.version_names import versions_container
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, WSGIApp
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
-from objstore.middleware.version_names import versions_container
 
 SOURCE = "QUOTA"
 

@@ -23,6 +23,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
 from objstore.core.row_etag import joined, split
+from objstore.core.version_names import VERSION_ID, parse_version_name, with_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -33,7 +34,6 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.http.wsgi.subrequest import SubResponse, call, child_environ
 from objstore.middleware.listing_rows import pop_parameters, rewrite_listing
-from objstore.middleware.version_names import VERSION_ID, parse_version_name, with_id
 from objstore.wire.container_update import ROW_ETAG
 
 SOURCE = "SYM"

@@ -24,6 +24,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.names import ClientPath, quoted, wsgi_of
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_upload_path
+from objstore.core.version_names import NULL, parse_id
 from objstore.http.status import HTTPStatus, reason, status_line
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ, InfoService, StartResponse, WSGIApp
@@ -39,7 +40,6 @@ from objstore.middleware.objects.slo.settings import DEPTH_MAX, STORED_BYTES_MAX
 from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, read_current
 from objstore.middleware.objects.versioning.objects import at_version, is_enabled, null_version_deletion, requested_id
 from objstore.middleware.objects.versioning.remaining import name_of_version, other_versions, remains_as_version
-from objstore.middleware.version_names import NULL, parse_id
 from objstore.runtime.concurrency.bounded_map import bounded_map
 
 _log = logging.getLogger("objstore.slo")

@@ -33,6 +33,7 @@ from objstore.core.uploads import (
     upload_name,
     upload_of_part,
 )
+from objstore.core.version_names import legacy_prefix, version_name, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ, WSGIApp
@@ -40,7 +41,6 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, list_rows, read_current
 from objstore.middleware.objects.versioning.legacy import container_named, location_of
-from objstore.middleware.version_names import legacy_prefix, version_name, versions_container
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 

@@ -14,6 +14,7 @@ from objstore.core.http.conditional import WRITE_CONDITIONS
 from objstore.core.http.headers import environ_key
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.core.row_etag import joined
+from objstore.core.version_names import NULL_MARK, NULL_PARAMETER
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
@@ -23,7 +24,6 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call, child_environ
 from objstore.middleware.listing_rows import is_json_listing
 from objstore.middleware.objects.symlink import LINK_HEADERS, OVERRIDE_ETAG, row_etags_of, store_link
-from objstore.middleware.version_names import NULL_MARK, NULL_PARAMETER
 from objstore.wire.object_read import ETAG_IS_AT
 from objstore.wire.request import ALLOW_RESERVED
 

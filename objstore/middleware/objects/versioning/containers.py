@@ -18,6 +18,7 @@ from objstore.core.http.headers import is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, quoted, wsgi_of
+from objstore.core.version_names import AFTER_IDS, NULL, NULL_PARAMETER, parse_id, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
@@ -30,7 +31,6 @@ from objstore.middleware.objects.versioning.archive import internal_environ
 from objstore.middleware.objects.versioning.legacy import HISTORY, STACK, container_named, location_of
 from objstore.middleware.objects.versioning.listing import merged, show_current
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
-from objstore.middleware.version_names import AFTER_IDS, NULL, NULL_PARAMETER, parse_id, versions_container
 from objstore.wire.request import POLICY_INDEX
 
 _ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"

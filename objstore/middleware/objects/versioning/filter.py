@@ -20,6 +20,7 @@ from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
+from objstore.core.version_names import NULL, VERSION_ID, parse_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -33,7 +34,6 @@ from objstore.middleware.objects.versioning.legacy import LegacyVersions, locati
 from objstore.middleware.objects.versioning.objects import ObjectVersions, requested_id
 from objstore.middleware.objects.versioning.s3_objects import S3ObjectVersions
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
-from objstore.middleware.version_names import NULL, VERSION_ID, parse_id
 from objstore.runtime.clock import Clock, SystemClock
 
 _OBJECT_METHODS = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE"})

@@ -30,6 +30,7 @@ from objstore.core.info import ContainerInfo
 from objstore.core.names import RESERVED, ClientPath, text_of, wsgi_of
 from objstore.core.quota import NO_QUOTA, QuotaAllowance, QuotaUsage
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.version_names import DELETED_PARAMETER, DELETED_TYPE, is_deleted, legacy_prefix
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, InfoService, StartResponse, WSGIApp
@@ -45,7 +46,6 @@ from objstore.middleware.objects.versioning.archive import (
     read_current,
     store,
 )
-from objstore.middleware.version_names import DELETED_PARAMETER, DELETED_TYPE, is_deleted, legacy_prefix
 from objstore.runtime.clock import Clock
 
 STACK, HISTORY = "stack", "history"

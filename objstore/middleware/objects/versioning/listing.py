@@ -14,7 +14,7 @@ from urllib.parse import unquote
 
 from objstore.core.row_etag import joined, split
 from objstore.core.timestamp import Timestamp
-from objstore.middleware.version_names import (
+from objstore.core.version_names import (
     NULL,
     inverted_id,
     is_deleted,

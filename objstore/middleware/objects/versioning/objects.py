@@ -27,6 +27,19 @@ from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, quoted, text_of, wsgi_of
 from objstore.core.timestamp import ZERO, InvalidTimestamp, Timestamp
+from objstore.core.version_names import (
+    DELETED_PARAMETER,
+    DELETED_TYPE,
+    NULL,
+    VERSION_ID,
+    follow_up_timestamp,
+    is_deleted,
+    parse_id,
+    parse_version_name,
+    version_name,
+    versions_container,
+    with_id,
+)
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi import query
@@ -50,19 +63,6 @@ from objstore.middleware.objects.symlink import (
     store_link,
 )
 from objstore.middleware.objects.versioning.archive import SOURCE, internal_environ, mark_null, read_current, store
-from objstore.middleware.version_names import (
-    DELETED_PARAMETER,
-    DELETED_TYPE,
-    NULL,
-    VERSION_ID,
-    follow_up_timestamp,
-    is_deleted,
-    parse_id,
-    parse_version_name,
-    version_name,
-    versions_container,
-    with_id,
-)
 from objstore.runtime.clock import Clock
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.object_read import CHANGED

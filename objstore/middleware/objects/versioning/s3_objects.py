@@ -25,6 +25,17 @@ from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
 from objstore.core.row_etag import split
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import (
+    NULL,
+    NULL_MARK,
+    NULL_PARAMETER,
+    VERSION_ID,
+    follow_up_timestamp,
+    is_deleted,
+    parse_id,
+    parse_version_name,
+    versions_container,
+)
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DELETE_MARKER, Environ, StartResponse, WSGIApp
@@ -43,17 +54,6 @@ from objstore.middleware.objects.versioning.objects import (
     unavailable,
     version_path,
     without_id,
-)
-from objstore.middleware.version_names import (
-    NULL,
-    NULL_MARK,
-    NULL_PARAMETER,
-    VERSION_ID,
-    follow_up_timestamp,
-    is_deleted,
-    parse_id,
-    parse_version_name,
-    versions_container,
 )
 
 _ATTEMPTS = 10

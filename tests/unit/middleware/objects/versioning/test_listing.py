@@ -1,4 +1,4 @@
-"""The pure code of middleware/objects/versioning/listing.py and middleware/version_names.py."""
+"""The pure code of middleware/objects/versioning/listing.py and core/version_names.py."""
 
 import pytest
 from hypothesis import example, given
@@ -7,8 +7,7 @@ from hypothesis import strategies as st
 from objstore.core.errors import BadRequest
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
-from objstore.middleware.objects.versioning.listing import merged, version_of_row
-from objstore.middleware.version_names import (
+from objstore.core.version_names import (
     DELETED_PARAMETER,
     DELETED_TYPE,
     legacy_prefix,
@@ -16,6 +15,7 @@ from objstore.middleware.version_names import (
     parse_version_name,
     version_name,
 )
+from objstore.middleware.objects.versioning.listing import merged, version_of_row
 
 names = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), min_size=1, max_size=4)
 stamps = st.builds(Timestamp, st.integers(1, 999_999_999_999_999))

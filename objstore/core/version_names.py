@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import re
 
-from objstore.authz.operation import NULL_VERSION_MARK
 from objstore.core.errors import BadRequest
 from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
@@ -20,7 +19,7 @@ VERSION_ID = "X-Object-Version-Id"
 NULL = "null"
 DELETED_TYPE = "application/x-deleted"
 DELETED_PARAMETER = ";swift_versions_deleted=1"
-NULL_MARK = NULL_VERSION_MARK
+NULL_MARK = "x-object-sysmeta-objstore-null-version"
 """Marks a version whose S3 id is `null`: an object written without versioning that S3 has since replaced or deleted."""
 NULL_PARAMETER = "null_version"
 """The same marker, as a parameter in the etag column of the version's row."""
