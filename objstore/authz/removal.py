@@ -6,6 +6,7 @@ all, so they also bind owners, filters and daemons. A feature that protects obje
     path                                    where check_removal() runs
     both APIs, and the filters' requests    the proxy (proxy/consistency/removal_check.py)
     reconciler, upload reaper, sync         the proxy, which they call like a client
+    lifecycle                               the proxy, which it calls like a client
     expirer                                 the proxy; it does not batch the objects of a guarded container
     account reaper                          the reaper (account/passes/reap.py), because the account is already gone
 

@@ -73,10 +73,14 @@ class ContainerInfo:
         return is_true(self.sysmeta.get("closed"))
 
     @property
+    def has_legacy_versions(self) -> bool:
+        """Whether X-Versions-Location or X-History-Location keeps replaced objects in another container."""
+        return bool(self.sysmeta.get("versions-location") or self.versions)
+
+    @property
     def keeps_versions(self) -> bool:
         """Whether an object that a PUT replaces is kept, in this container or in another one."""
-        is_elsewhere = self.sysmeta.get("versions-location") or self.versions
-        return bool(is_elsewhere) or is_true(self.sysmeta.get("versions-enabled"))
+        return self.has_legacy_versions or is_true(self.sysmeta.get("versions-enabled"))
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,9 @@ S = TypeVar("S", bound=DaemonSettings)
 
 
 class PipelineOf(Protocol):
-    def __call__(self, path: str, filters: Sequence[str] = (), without: Sequence[str] = ()) -> WSGIApp: ...
+    def __call__(
+        self, path: str, filters: Sequence[str] = (), without: Sequence[str] = (), *, decrypts: bool = False
+    ) -> WSGIApp: ...
 
 
 @dataclass(frozen=True)
@@ -42,7 +44,8 @@ class DaemonContext(Generic[S]):
 
     The argument `path` of pipeline() names an internal-client.conf. If it is "", the pipeline of the daemon's own file
     is used, or the bare proxy if that file has none. `filters` lists required filters, outermost first, which are added
-    with their defaults unless the file names them. `without` lists filters that the pipeline must not have.
+    with their defaults unless the file names them. `without` lists filters that the pipeline must not have. With
+    `decrypts`, a daemon without a pipeline of its own gets the encryption filters of the node's proxy.
     """
 
     name: str

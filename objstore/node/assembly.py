@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -72,7 +73,13 @@ def _filters(ini: IniFile) -> list[str]:
 
 
 def internal_pipeline(
-    daemon_ini: IniFile, swift_dir: Path, path: str = "", filters: Sequence[str] = (), without: Sequence[str] = ()
+    daemon_ini: IniFile,
+    swift_dir: Path,
+    path: str = "",
+    filters: Sequence[str] = (),
+    without: Sequence[str] = (),
+    *,
+    decrypts: bool = False,
 ) -> Any:
     """Builds the in-process proxy that a daemon uses.
 
@@ -83,10 +90,14 @@ def internal_pipeline(
     filters: Filters that the daemon requires. A missing one is inserted as far inside as possible, but before the
     filters that follow it in this list and before encryption.
     without: Filters that are not allowed, because they would hide data that this daemon must see.
+    decrypts: Without a configuration, use the keymaster and encryption filters of the proxy's file in `swift_dir`.
     Raises ConfigError if the file cannot be used or names a filter that is not allowed in an internal pipeline.
     """
     ini = read_ini(Path(path)) if path else daemon_ini
     if not path and not _has_proxy(ini):
+        encrypting = _encrypting_proxy(swift_dir) if decrypts else None
+        if encrypting is not None:
+            return load_app(_with_filters(encrypting, filters))
         app = app_factory({"swift_dir": str(swift_dir)})
         pipeline_: Any = app
         for name in reversed(filters):
@@ -105,6 +116,18 @@ def internal_pipeline(
     if problems:
         raise ConfigError(problems)
     return load_app(_with_filters(ini, filters))
+
+
+def _encrypting_proxy(swift_dir: Path) -> IniFile | None:
+    """Returns the configuration of the node's proxy with only its encryption filters, or None if it has none."""
+    paths = [path for name in ("proxy-server.conf.d", "proxy-server.conf") if (path := swift_dir / name).exists()]
+    if not paths or not os.access(paths[0], os.R_OK):
+        return None
+    ini = read_ini(paths[0])
+    names = pipeline(ini)
+    wanted = (*rules.KEYMASTERS, "encryption")
+    kept = [name for name, entry_point in zip(names, _filters(ini), strict=False) if entry_point in wanted]
+    return _with_pipeline(ini, [*kept, names[-1]]) if kept else None
 
 
 def _with_filters(ini: IniFile, filters: Sequence[str]) -> IniFile:

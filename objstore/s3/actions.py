@@ -35,15 +35,15 @@ _BUCKET_ACTIONS = {
     },
     "HEAD": {"": "ListBucket"},
     "PUT": {
-        "": "CreateBucket", "acl": "PutBucketAcl", "cors": "PutBucketCORS",
+        "": "CreateBucket", "acl": "PutBucketAcl", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning",
     },
     "DELETE": {
-        "": "DeleteBucket", "cors": "PutBucketCORS", "ownershipControls": "PutBucketOwnershipControls",
-        "policy": "DeleteBucketPolicy", "publicAccessBlock": "PutBucketPublicAccessBlock",
-        "tagging": "PutBucketTagging",
+        "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
+        "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
+        "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
     },
 }  # fmt: skip
 _READS = {

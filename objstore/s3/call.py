@@ -79,7 +79,7 @@ class S3Call:
     payload: The reader that verifies the body. If it is None, environ["wsgi.input"] can be read directly.
     """
 
-    __slots__ = ("environ", "method", "target", "query", "signed", "settings", "payload", "_app", "_account")
+    __slots__ = ("environ", "method", "target", "query", "signed", "settings", "payload", "_app", "_account", "_info")
 
     def __init__(
         self,
@@ -102,6 +102,7 @@ class S3Call:
         self.settings = settings
         self._app = app
         self._account = account
+        self._info: ContainerInfo | None = None
         environ[keys.S3_REQUEST] = s3_request(environ, target, query, signed)
 
     def header(self, name: str) -> str | None:
@@ -124,19 +125,22 @@ class S3Call:
     def account(self) -> str:
         """The Swift account that holds the bucket. Raises S3Error if the bucket does not exist."""
         if self._account is None:
-            self._account = self.account_of(self.bucket)
+            self._account, self._info = self._locate(self.bucket)
         return self._account
 
     def account_of(self, bucket: str) -> str:
         """Returns the account that holds a bucket. The signer's own account takes precedence. Raises S3Error."""
+        return self._locate(bucket)[0]
+
+    def _locate(self, bucket: str) -> tuple[str, ContainerInfo]:
         own = self.signed.key.account if self.signed is not None else None
-        if own is not None and self.info(own, bucket).exists:
-            return own
+        if own is not None and (info := self.info(own, bucket)).exists:
+            return own, info
         names: BucketNames | None = self.environ.get(keys.BUCKET_NAMES)
         owner = names.owner(self.environ, bucket) if names is not None else None
-        if owner is None or (owner == own) or not self.info(owner, bucket).exists:
+        if owner is None or (owner == own) or not (info := self.info(owner, bucket)).exists:
             raise S3Error("NoSuchBucket", fields={"BucketName": bucket})
-        return owner
+        return owner, info
 
     def info(self, account: str, bucket: str, *, fresh: bool = False) -> ContainerInfo:
         """Returns information about a container. Raises S3Error if its servers are unavailable."""
@@ -150,6 +154,14 @@ class S3Call:
     def bucket_info(self) -> ContainerInfo:
         """Information about this request's bucket. Raises S3Error if the bucket does not exist."""
         return self.info(self.account, self.bucket)
+
+    @property
+    def known_sysmeta(self) -> Mapping[str, str]:
+        """The bucket's system metadata as it was when the bucket was looked up. It is empty if that is unknown."""
+        if self._info is None:
+            infos: InfoService = self.environ[keys.INFO]
+            self._info = infos.container(self.environ, self.account, self.bucket)
+        return self._info.sysmeta
 
     @property
     def owner(self) -> str:

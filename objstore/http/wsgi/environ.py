@@ -87,6 +87,9 @@ KEYRING = "objstore.keyring"
 S3_REQUEST = "objstore.s3_request"
 """The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
 rules (middleware/objects/versioning/s3_objects.py)."""
+EXACT_DELETE = "objstore.exact_delete"
+"""Present if the versioning filter must apply this DELETE's CONDITION and X-Timestamp to the link or the noncurrent
+version that it removes. Lifecycle rules use it (container/passes/lifecycle/removal.py)."""
 OPERATION = "objstore.operation"
 """The Operation that the request was before a filter rewrote it (authz/request_parser.py). It is usually absent."""
 COPY_SOURCE = "objstore.copy_source"

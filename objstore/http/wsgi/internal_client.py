@@ -63,20 +63,29 @@ class InternalClient:
         headers: Mapping[str, str] | None = None,
         body: Iterable[bytes] | None = None,
         length_bytes: int = 0,
+        facts: Mapping[str, object] | None = None,
     ) -> SubResponse:
         """Sends a request and returns its response, which the caller must read or close.
 
         path: /v1/account/container/object, as unquoted text.
         headers: The values are WSGI strings.
         body: Pieces that total length_bytes. An exception from the iterable propagates to the caller.
+        facts: Further environ entries (http/wsgi/environ.py).
         """
         environ = self._environ(method, path, query)
+        environ.update(facts or {})
         if body is not None:
             environ["wsgi.input"] = IteratorInput(body, length_bytes)
             environ["CONTENT_LENGTH"] = str(length_bytes)
         for name, value in (headers or {}).items():
             environ[environ_key(name)] = value
         return call(self._app, environ)
+
+    def services(self) -> Environ:
+        """Returns an environ with the proxy's services, such as INFO. No server receives a request for it."""
+        environ = self._environ("OPTIONS", "/info", "")
+        call(self._app, environ).discard()
+        return environ
 
     def pages(
         self, path: str, end_marker: str = "", *, marker: str = "", prefix: str = ""

@@ -33,6 +33,7 @@ _NOT_INHERITED = frozenset(
         keys.COPIES_TAGS,
         keys.COPY_SOURCE,
         keys.ACCESS_REASON,
+        keys.EXACT_DELETE,
         keys.HIDDEN,
         keys.NEVER_EXPIRES,
         keys.OPERATION,

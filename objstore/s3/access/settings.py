@@ -8,7 +8,7 @@ from objstore.authz.bucket_access import ACL, BLOCK_PUBLIC_ACLS, BucketAccess, b
 from objstore.authz.s3_acl import Grants
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
-from objstore.core.long_values import split_long_value
+from objstore.core.long_values import PIECES_MAX, split_long_value
 from objstore.s3.call import S3Call
 from objstore.s3.protocol.errors import S3Error
 
@@ -41,17 +41,17 @@ def store(call: S3Call, values: Mapping[str, str], headers: Mapping[str, str] | 
     response.discard()
 
 
-def store_text(call: S3Call, name: str, text: str, info: ContainerInfo) -> None:
+def store_text(call: S3Call, name: str, text: str, info: ContainerInfo, pieces_max: int = PIECES_MAX) -> None:
     """Stores a long text in pieces, and removes the pieces of the previous text that info shows to be left over."""
-    pieces = pieces_of(name, text)
+    pieces = pieces_of(name, text, pieces_max)
     left = {old: "" for old in info.sysmeta if old.startswith(f"{name}-") and old not in pieces}
     store(call, pieces | left)
 
 
-def pieces_of(name: str, text: str) -> dict[str, str]:
+def pieces_of(name: str, text: str, pieces_max: int = PIECES_MAX) -> dict[str, str]:
     """Returns the items of system metadata that hold a long text. Raises S3Error if the text is too long."""
     try:
-        return split_long_value(name, text)
+        return split_long_value(name, text, pieces_max)
     except BadRequest as error:
         raise S3Error("InvalidRequest", error.reason) from None
 

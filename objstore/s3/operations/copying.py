@@ -15,6 +15,7 @@ from objstore.s3.access.initial import new_object_headers
 from objstore.s3.actions import parse_copy_source
 from objstore.s3.call import S3Call, written_version
 from objstore.s3.conditions import WriteCondition
+from objstore.s3.expiration import expiration_of_write
 from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
@@ -181,7 +182,7 @@ def _response(
     call: S3Call, source: CopySource, found: Mapping[str, str], response: SubResponse, checksum: Checksum | None
 ) -> Response:
     inner = response.headers
-    headers = {"content-type": "application/xml", **written_version(inner)}
+    headers = {"content-type": "application/xml", **written_version(inner), **expiration_of_write(call, inner)}
     if VERSION_ID in found:
         headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
     content: list[tuple[str, Content]] = [

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from objstore.core.http.ranges import ByteSpan
 from objstore.core.object_tags import TAGS_HEADER
-from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
@@ -16,6 +15,7 @@ from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version, written_version
 from objstore.s3.conditions import WriteCondition
+from objstore.s3.expiration import expiration_of_read, expiration_of_write
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import MultipartUpload
 from objstore.s3.protocol import checksums, etags, tags
@@ -66,8 +66,8 @@ def read(call: S3Call) -> Response:
     headers["etag"] = f'"{etags.etag_of(inner)}"'
     if VERSION_ID in inner:
         headers["x-amz-version-id"] = inner[VERSION_ID]
-    if "x-delete-at" in inner:
-        headers["x-amz-expiration"] = expiration(inner["x-delete-at"])
+    if response.status != HTTPStatus.NOT_MODIFIED:
+        headers.update(expiration_of_read(call, inner))
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
     if inner.get(TAGS_HEADER):
@@ -140,7 +140,9 @@ def put(call: S3Call) -> Response:
         raise call.failure(response)
     response.discard()
     claim_for_upload(call, headers)
-    shown = {"etag": f'"{call.stored_etag(response, md5)}"', **written_version(response.headers)}
+    inner = response.headers
+    shown = {"etag": f'"{call.stored_etag(response, md5)}"', **written_version(inner)}
+    shown.update(expiration_of_write(call, inner))
     if call.payload is not None and call.payload.checksum is not None:
         shown.update(call.payload.checksum.headers)
     return Response(HTTPStatus.OK, shown)
@@ -149,12 +151,6 @@ def put(call: S3Call) -> Response:
 def version_query(call: S3Call) -> str:
     """Returns the Swift API query for the version that the client names. Raises S3Error."""
     return query_of_version(call.query.get("versionId"))
-
-
-def expiration(delete_at: str) -> str:
-    """Returns x-amz-expiration for an object with this X-Delete-At, which is in seconds since 1970."""
-    moment = Timestamp(int(delete_at) * 100_000).http_date if delete_at.isdigit() else ""
-    return f'expiry-date="{moment}", rule-id="X-Delete-At"'
 
 
 def _override(call: S3Call, headers: dict[str, str]) -> None:

@@ -121,7 +121,7 @@ def test_nothing_is_asked_of_the_pipeline_before_the_signature_holds(change, sta
 @pytest.mark.parametrize(
     ("method", "target"),
     [
-        ("PUT", "/photos?lifecycle"),
+        ("PUT", "/photos?replication"),
         ("DELETE", "/photos?encryption"),
         ("PUT", "/photos/a?retention"),
         ("DELETE", "/photos/a?legal-hold"),

@@ -257,10 +257,8 @@ class ObjectVersions:
         self._authorize(environ, info)
         self._keep_current(environ, path)
         at = self.store_marker(environ, path)
-        environ["HTTP_X_TIMESTAMP"] = follow_up_timestamp(at).internal
-        response = call(self._app, environ)
+        response = self.delete_behind_marker(environ, path, at)
         if response.status in _NOT_STORED:
-            self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             start_response(response.status_line, response.header_list)
             return response.body
         start_response(response.status_line, [*response.header_list, (VERSION_ID, at.normal)])
@@ -312,6 +310,15 @@ class ObjectVersions:
         if not written.is_success:
             raise VersioningRefused(unavailable("The delete marker could not be stored."))
         return at
+
+    def delete_behind_marker(self, environ: Environ, path: ClientPath, marker: Timestamp) -> SubResponse:
+        """Forwards a DELETE whose delete marker has been stored, and removes the marker if the DELETE is refused."""
+        if keys.EXACT_DELETE not in environ:
+            environ["HTTP_X_TIMESTAMP"] = follow_up_timestamp(marker).internal
+        response = call(self._app, environ)
+        if response.status in _NOT_STORED:
+            self.remove(internal_environ(environ, "DELETE", version_path(path, marker))).discard()
+        return response
 
     def remove(self, environ: Environ) -> SubResponse:
         """Sends the DELETE of a stored version. All deletions of versions go through this method."""

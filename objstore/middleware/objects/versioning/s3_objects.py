@@ -169,9 +169,8 @@ class S3ObjectVersions:
             raise VersioningRefused(denied)
         before = self._versions.current(environ, path)
         at = self._versions.store_marker(environ, path, is_null=True)
-        response = call(self._app, {**environ, "HTTP_X_TIMESTAMP": follow_up_timestamp(at).internal})
+        response = self._versions.delete_behind_marker(dict(environ), path, at)
         if REMOVAL_HEADER in response.headers:
-            self._versions.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             return response
         if _is_done(response) and not before.is_plain:
             self._remove_null(environ, path, but=at)
@@ -191,6 +190,8 @@ class S3ObjectVersions:
         denied = self._denial(environ, path, info, at)
         if denied is not None:
             return denied
+        if at is not None and keys.EXACT_DELETE in environ:
+            return self._delete_noncurrent(environ, path, at)
         version = self._versions.stored(environ, path, at) if at is not None else None
         is_marker = version is not None and version.is_marker
         self._promote_previous(environ, path, at, is_marker=is_marker)
@@ -202,6 +203,17 @@ class S3ObjectVersions:
             # A concurrent deletion of the next newer version may have made this one current.
             self._promote_previous(environ, path, at, is_marker=False)
         return _with_version(call(Response(HTTPStatus.NO_CONTENT), environ), version_id, is_marker=is_marker)
+
+    def _delete_noncurrent(self, environ: Environ, path: ClientPath, at: Timestamp) -> SubResponse:
+        """Deletes a version under the request's condition, which verifies that readers do not see the version."""
+        delete = internal_environ(environ, "DELETE", version_path(path, at))
+        delete[keys.CONDITION] = environ[keys.CONDITION]
+        removed = self._versions.remove(delete)
+        removed.discard()
+        if _is_done(removed):
+            # A concurrent deletion of the next newer version may have made this one current.
+            self._promote_previous(environ, path, at, is_marker=False)
+        return SubResponse(removed.status_line, removed.header_list, ())
 
     def _denial(
         self, environ: Environ, path: ClientPath, info: ContainerInfo, at: Timestamp | None

@@ -27,6 +27,7 @@ from objstore.http.wsgi.response import Response
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3.call import VERSION_ID, S3Call, written_version
 from objstore.s3.conditions import WriteCondition
+from objstore.s3.expiration import expiration_of_write
 from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.policy_values import STORED as POLICY_VALUES
@@ -328,6 +329,7 @@ def _response(call: S3Call, result: _Result) -> Response:
     if result.checksum is not None:
         content += [(result.checksum.element, result.checksum.value), ("ChecksumType", result.checksum.type)]
     headers = {"content-type": "application/xml", **written_version({VERSION_ID: result.version or "null"})}
+    headers |= expiration_of_write(call)
     return Response(HTTPStatus.OK, headers, document("CompleteMultipartUploadResult", content))
 
 

@@ -15,6 +15,7 @@ from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput, SubResponse
 from objstore.s3.auth.payload import Payload
 from objstore.s3.call import S3Call
+from objstore.s3.expiration import abort_headers
 from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.copying import COPY_BYTES_MAX, SOURCE_HEADER, VERSION_ID, CopySource
 from objstore.s3.operations.listings import limit_of
@@ -205,7 +206,7 @@ def list_parts(call: S3Call) -> Response:
         if is_chosen and part.checksum is not None:
             element += _checksum(part.checksum)
         content.append(("Part", element))
-    return Response(HTTPStatus.OK, XML, document("ListPartsResult", content))
+    return Response(HTTPStatus.OK, XML | abort_headers(call, upload.id), document("ListPartsResult", content))
 
 
 def _checksum(checksum: Checksum) -> list[tuple[str, Content]]:

@@ -19,6 +19,7 @@ from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import SystemClock
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.call import S3Call
+from objstore.s3.expiration import abort_headers
 from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.operations.multipart import policy_values
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
@@ -57,7 +58,7 @@ def create(call: S3Call) -> Response:
         raise call.failure(response)
     response.discard()
     claim_for_upload(call, headers)
-    shown = dict(XML)
+    shown = XML | abort_headers(call, upload.id)
     if kind.is_chosen:
         shown |= {"x-amz-checksum-algorithm": kind.algorithm.upper(), "x-amz-checksum-type": kind.type}
     content = [("Bucket", call.bucket), ("Key", call.key), ("UploadId", upload.id)]

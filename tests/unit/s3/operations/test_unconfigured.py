@@ -10,7 +10,6 @@ from tests.support.s3_calls import STRANGER, make_call
 
 ERRORS = {
     "encryption": "ServerSideEncryptionConfigurationNotFoundError",
-    "lifecycle": "NoSuchLifecycleConfiguration",
     "object-lock": "ObjectLockConfigurationNotFoundError",
     "replication": "ReplicationConfigurationNotFoundError",
     "website": "NoSuchWebsiteConfiguration",
@@ -60,4 +59,4 @@ def test_who_may_not_ask_is_told_nothing(name):
 
 def test_a_bucket_that_is_not_there_has_no_settings():
     with pytest.raises(S3Error, match="NoSuchBucket"):
-        ask("lifecycle", bucket="elsewhere")
+        ask("website", bucket="elsewhere")

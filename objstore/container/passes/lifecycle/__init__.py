@@ -1,0 +1,1 @@
+"""The container-lifecycle daemon, which applies the lifecycle rules of buckets."""

@@ -1,0 +1,118 @@
+"""Reads a bucket's listings, key by key, in the form that the planner takes (core/lifecycle/plan.py).
+
+The client's pipeline must be the bare proxy, so that the rows are as they are stored. A bucket with versions has two
+listings, which are merged here: the entries under the keys themselves, and the versions in the hidden container. The
+two are read at different moments and either may be stale. removal.py therefore verifies everything that it relies on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timedelta
+from itertools import groupby
+from operator import itemgetter
+from urllib.parse import unquote, urlencode
+
+from objstore.container.passes.lifecycle.bucket import LifecycleBucket
+from objstore.core.lifecycle.plan import ListedCurrent, ListedVersion
+from objstore.core.names import RESERVED, VERSIONS_PREFIX, quoted
+from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.core.uploads import UploadState, hidden_container, parse_upload
+from objstore.core.version_names import DELETED_TYPE, is_deleted, parse_version_name, versions_container
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
+from objstore.http.wsgi.listing_rows import Row
+
+ListedKey = tuple[str, ListedCurrent | None, Iterable[ListedVersion]]
+"""A key, its current entry, and its versions from the newest. The versions must be read before the next key."""
+
+_EPOCH = datetime(1970, 1, 1)
+_TICK = timedelta(seconds=1) / TICKS_PER_SECOND
+_LINK_PARAMETER = "; symlink_target="
+_QUOTED_VERSIONS = quoted(VERSIONS_PREFIX)
+
+
+def listed_keys(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[ListedKey]:
+    """Yields the keys with a prefix, in order. Raises ListingFailed."""
+    entries = ((row["name"], _current(row, bucket)) for row in _rows(client, bucket.path, prefix))
+    entry = next(entries, None)
+    versions = listed_versions(client, bucket, prefix) if bucket.has_versions else ()
+    for key, pairs in groupby(versions, itemgetter(0)):
+        while entry is not None and entry[0] < key:
+            yield *entry, ()
+            entry = next(entries, None)
+        current = None
+        if entry is not None and entry[0] == key:
+            current, entry = entry[1], next(entries, None)
+        yield key, current, map(itemgetter(1), pairs)
+    if entry is not None:
+        yield *entry, ()
+    for key, current in entries:
+        yield key, current, ()
+
+
+def listed_versions(
+    client: InternalClient, bucket: LifecycleBucket, prefix: str, *, is_newest: bool = False
+) -> Iterator[tuple[str, ListedVersion]]:
+    """Yields (key, version) for the keys with a prefix. Raises ListingFailed.
+
+    is_newest: Use the newest listing that any replica has.
+    """
+    path = f"/v1/{bucket.account}/{versions_container(bucket.name)}"
+    for row in _rows(client, path, RESERVED + prefix, is_newest=is_newest):
+        parsed = parse_version_name(row["name"])
+        if parsed is not None:
+            key, version_id = parsed
+            content_type = row["content_type"]
+            is_marker = content_type.startswith(DELETED_TYPE) and is_deleted(content_type)
+            written = int(version_id.replace(".", ""))
+            yield key, ListedVersion(version_id, written, _ticks(row["last_modified"]), row["bytes"], is_marker)
+
+
+def listed_uploads(client: InternalClient, bucket: LifecycleBucket, prefix: str) -> Iterator[tuple[str, str]]:
+    """Yields (key, upload id) for the incomplete multipart uploads of the keys with a prefix. Raises ListingFailed."""
+    path = f"/v1/{bucket.account}/{hidden_container(bucket.name)}"
+    for row in _rows(client, path, UploadState.OPEN.prefix + prefix):
+        parsed = parse_upload(row["name"])
+        if parsed is not None:
+            yield parsed[1:]
+
+
+def linked_version(target: str, bucket: LifecycleBucket, key: str) -> str | None:
+    """Returns the id of the key's version that a symlink's percent-encoded target names, or None for other targets."""
+    if not target.startswith(_QUOTED_VERSIONS):
+        return None
+    plain = target.replace("%00", RESERVED)  # Most targets have no other escapes, and unquote() is slow.
+    container, _, name = (unquote(plain, errors="surrogateescape") if "%" in plain else plain).partition("/")
+    parsed = parse_version_name(name) if container == versions_container(bucket.name) else None
+    return parsed[1] if parsed is not None and parsed[0] == key else None
+
+
+def _current(row: Row, bucket: LifecycleBucket) -> ListedCurrent:
+    version_id = None
+    if bucket.has_versions:
+        target = row["hash"].partition(_LINK_PARAMETER)[2].partition(";")[0]
+        version_id = linked_version(target, bucket, row["name"])
+    return ListedCurrent(_ticks(row["last_modified"]), row["bytes"], version_id)
+
+
+def _ticks(last_modified: str) -> int:
+    return (datetime.fromisoformat(last_modified) - _EPOCH) // _TICK
+
+
+def _rows(client: InternalClient, path: str, prefix: str, *, is_newest: bool = False) -> Iterator[Row]:
+    """Yields the rows of a container, however many there are. A missing container has none. Raises ListingFailed."""
+    marker = ""
+    while True:
+        query = urlencode({"format": "json", "prefix": prefix, "marker": marker}, errors="surrogateescape")
+        response = client.request("GET", path, query=query, headers={"x-newest": "true"} if is_newest else None)
+        if response.status == HTTPStatus.NOT_FOUND:
+            response.discard()
+            return
+        rows = rows_of(response, path)
+        if not rows:
+            return
+        if rows[-1]["name"] <= marker:
+            raise ListingFailed(path, response.status)  # A listing that does not advance would repeat forever.
+        marker = rows[-1]["name"]
+        yield from rows

@@ -1,0 +1,248 @@
+"""Executes the removals that a scan has planned. See doc/decisions/0032-lifecycle.md.
+
+A listing only nominates a version. Its DELETE is a conditional write through the proxy, so it passes the removal check.
+The condition reads from quorums, and requires that
+
+- the bucket still has the rules and the versioning state that the scan used,
+- the object or version has exactly the timestamp of its listing row, so it was neither replaced nor retagged,
+- its tags match a rule that is due, and
+- a noncurrent version is still noncurrent, and the newer versions that make it due still exist.
+
+The tombstone of a current object is backdated. An upload has the timestamp of its start, so one that is still in
+progress then supersedes the tombstone, instead of being superseded by it.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass
+from itertools import islice
+
+from objstore.authz.operation import S3Request
+from objstore.authz.removal import REMOVAL_HEADER
+from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
+from objstore.container.passes.lifecycle.listing import linked_version, listed_versions
+from objstore.core.lifecycle.plan import DueRemoval, LifecycleAction, ListedCurrent, ListedVersion
+from objstore.core.lifecycle.rules import LifecycleRule
+from objstore.core.names import RESERVED
+from objstore.core.object_tags import stored_tags
+from objstore.core.timestamp import Timestamp
+from objstore.core.uploads import UploadState, hidden_container, upload_name
+from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
+from objstore.daemon.pass_ import FAILURES
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import InfoService
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
+from objstore.http.wsgi.response import Response
+from objstore.runtime.clock import Clock
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED, WRITTEN
+
+BACKDATE_MAX_S = 86400.0
+"""The longest upload that a lifecycle tombstone cannot supersede."""
+CHANGED_SINCE, OTHER_TAGS, PROTECTED = "changed", "other_tags", "protected"
+"""The counters of the candidates that were kept."""
+_LINK_TARGET = "x-object-sysmeta-symlink-target"
+_ENCRYPTED = "x-object-sysmeta-crypto-body-meta"
+_log = logging.getLogger("objstore.container-lifecycle")
+
+Headers = Mapping[str, str]
+
+
+class _Kept(Exception):
+    """The candidate must not be removed. `counter` names the reason."""
+
+    def __init__(self, counter: str = CHANGED_SINCE) -> None:
+        super().__init__(counter)
+        self.counter = counter
+
+
+@dataclass(frozen=True, slots=True)
+class LifecycleRemover:
+    """Removes objects, versions and uploads.
+
+    client: A pipeline with the filters for large objects, versions and symlinks.
+    listings: The bare proxy.
+    backdate_s: The most by which a tombstone is backdated. It must be well below the time for which tombstones are
+    kept, because a replica that is down has to receive the tombstone before it is reclaimed.
+    """
+
+    client: InternalClient
+    listings: InternalClient
+    buckets: BucketReader
+    clock: Clock
+    backdate_s: float = BACKDATE_MAX_S
+
+    def read_bucket(self, account: str, name: str, partition: int) -> LifecycleBucket | None:
+        """Returns the bucket if it has enabled rules. Raises RulesNotApplied."""
+        return self.buckets.read(self.client.services(), account, name, partition)
+
+    def remove(self, bucket: LifecycleBucket, due: DueRemoval) -> str:
+        """Removes a candidate if it is still due, and returns the name of the counter for the outcome."""
+        try:
+            return self._remove(_Verification(self, bucket, due))
+        except _Kept as kept:
+            return kept.counter
+        except (RulesNotApplied, ListingFailed) as error:
+            return _failed(bucket, due.key, str(error))
+
+    def abort(self, bucket: LifecycleBucket, key: str, upload: str, rule: LifecycleRule) -> str:
+        """Aborts an upload, and returns the name of the counter for the outcome.
+
+        The filter that handles the DELETE keeps the parts of an upload that is being completed.
+        """
+        try:
+            if self.read_bucket(bucket.account, bucket.name, bucket.partition) != bucket:
+                return CHANGED_SINCE
+        except RulesNotApplied as error:
+            return _failed(bucket, key, str(error))
+        record = f"/v1/{bucket.account}/{hidden_container(bucket.name)}/{upload_name(UploadState.OPEN, key, upload)}"
+        response = self.client.request("DELETE", record)
+        response.discard()
+        return _outcome(bucket, key, upload, rule, LifecycleAction.ABORT_UPLOAD, response.status, response.headers)
+
+    def _remove(self, verification: _Verification) -> str:
+        bucket, due = verification.bucket, verification.due
+        # Verify before the DELETE too, because the versioning filter stores a delete marker before the condition runs.
+        rule = verification.rule()
+        version_id = due.version.id if due.version is not None else ""
+        query, headers = f"version-id={version_id}", {}
+        if due.action is LifecycleAction.EXPIRE:
+            if bucket.has_versions:
+                verification.check_bucket()
+                self._check_keys(verification)
+            backdated = Timestamp.from_seconds(max(self.clock.now().seconds - self.backdate_s, 0))
+            timestamp = max(follow_up_timestamp(timestamp_in(verification.entry, CHANGED)), backdated)
+            query, headers = "", {"x-timestamp": timestamp.internal}
+        facts = {
+            keys.CONDITION: verification.refusal,
+            keys.EXACT_DELETE: True,
+            keys.S3_REQUEST: S3Request("s3:DeleteObject", (), bucket.name, due.key, {}, {}, "", False, {}),
+        }
+        response = self.client.request("DELETE", f"{bucket.path}/{due.key}", query=query, headers=headers, facts=facts)
+        response.discard()
+        return _outcome(bucket, due.key, version_id, rule, due.action, response.status, response.headers)
+
+    def _check_keys(self, verification: _Verification) -> None:
+        """Raises RulesNotApplied if an encrypted object has to be copied to a version and cannot be decrypted."""
+        bucket = verification.bucket
+        if bucket.is_versioning_enabled and _ENCRYPTED in verification.entry:
+            response = self.client.request("HEAD", f"{bucket.path}/{verification.due.key}", query="symlink=get")
+            response.discard()
+            if not response.is_success or _ENCRYPTED in response.headers:
+                raise RulesNotApplied(
+                    "the object cannot be decrypted to keep it as a version; set internal_client_conf_path in "
+                    "[container-lifecycle] to a pipeline with the keymaster and encryption filters"
+                )
+
+
+class _Verification:
+    """The condition of one removal. `entry` holds the headers under the key itself, as they were last read."""
+
+    def __init__(self, remover: LifecycleRemover, bucket: LifecycleBucket, due: DueRemoval) -> None:
+        self.bucket = bucket
+        self.due = due
+        self.entry: Headers = {}
+        self._remover = remover
+        self._environ = remover.client.services()
+
+    def refusal(self) -> Response | None:
+        """Returns a response that refuses the DELETE, or None. This is the callback for environ.CONDITION."""
+        try:
+            self.rule()
+            self.check_bucket()
+        except _Kept:
+            return Response(HTTPStatus.PRECONDITION_FAILED)
+        except (RulesNotApplied, ListingFailed):
+            return Response(HTTPStatus.SERVICE_UNAVAILABLE)
+        return None
+
+    def check_bucket(self) -> None:
+        """Raises _Kept if the bucket's settings have changed since the scan began. Raises RulesNotApplied."""
+        bucket = self.bucket
+        if self._remover.buckets.read(self._environ, bucket.account, bucket.name, bucket.partition) != bucket:
+            raise _Kept
+
+    def rule(self) -> LifecycleRule:
+        """Returns the rule that removes the candidate. Raises _Kept, RulesNotApplied or ListingFailed."""
+        due = self.due
+        self.entry = stored = self._read(self.bucket.name, due.key)
+        current = self._current()
+        if due.version is not None:
+            stored = self._read_version(due.version)
+            if timestamp_in(stored, CHANGED).ticks != due.version.changed:
+                raise _Kept
+        if due.successor is None and current != (due.current and due.current._replace(size_bytes=0)):
+            raise _Kept
+        rule = due.deciding_rule(dict(stored_tags(stored.get)))
+        if rule is None:
+            raise _Kept(OTHER_TAGS)
+        if due.action is LifecycleAction.REMOVE_VERSION:
+            self._check_noncurrent(current, rule)
+        elif due.action is LifecycleAction.REMOVE_MARKER:
+            listed = listed_versions(self._remover.listings, self.bucket, due.key + RESERVED, is_newest=True)
+            if [version for _, version in islice(listed, 2)] != [due.version]:
+                raise _Kept
+        return rule
+
+    def _current(self) -> ListedCurrent | None:
+        """Returns the entry under the key as a listing would show it, without its size."""
+        if not self.entry:
+            return None
+        version_id = linked_version(self.entry.get(_LINK_TARGET, ""), self.bucket, self.due.key)
+        return ListedCurrent(timestamp_in(self.entry, CHANGED).ticks, 0, version_id)
+
+    def _check_noncurrent(self, current: ListedCurrent | None, rule: LifecycleRule) -> None:
+        due = self.due
+        assert due.version is not None
+        linked = current.version_id if current is not None else None
+        if current is not None and linked is None and due.version.written >= timestamp_in(self.entry, WRITTEN).ticks:
+            raise _Kept  # This may be the copy of an unversioned object that a client is replacing.
+        kept = due.newer[: rule.kept_versions or 0]
+        if any(version.id == linked for version in (due.version, *kept)):
+            raise _Kept
+        for version in {*kept, *([due.successor] if due.successor is not None else [])}:
+            self._read_version(version)
+
+    def _read_version(self, version: ListedVersion) -> Headers:
+        """Returns the headers of a version. Raises _Kept if it is gone."""
+        name = version_name(self.due.key, Timestamp(version.written))
+        headers = self._read(versions_container(self.bucket.name), name)
+        if not headers:
+            raise _Kept
+        return headers
+
+    def _read(self, container: str, name: str) -> Headers:
+        """Returns the headers that a majority of an object's replicas has, or {} if the object does not exist."""
+        infos: InfoService = self._environ[keys.INFO]
+        found = infos.stored_object(self._environ, self.bucket.account, container, name)
+        if not is_success(found.status) and found.status != HTTPStatus.NOT_FOUND:
+            raise RulesNotApplied(f"too few object servers responded (status {found.status})")
+        return found.headers if is_success(found.status) else {}
+
+
+def _outcome(
+    bucket: LifecycleBucket,
+    key: str,
+    item_id: str,
+    rule: LifecycleRule,
+    action: LifecycleAction,
+    status: int,
+    headers: Headers,
+) -> str:
+    """Logs the result of a DELETE, and returns the name of its counter."""
+    if is_success(status):
+        _log.info("bucket=%r key=%r id=%s rule=%r: %s", bucket.path, key, item_id or "-", rule.id, action.value)
+        return action.value
+    if REMOVAL_HEADER in headers:
+        return PROTECTED
+    if status in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED):
+        return CHANGED_SINCE
+    return _failed(bucket, key, f"the DELETE got status {status}")
+
+
+def _failed(bucket: LifecycleBucket, key: str, problem: str) -> str:
+    _log.warning("bucket=%r key=%r problem=%r: not removed; a later pass will retry", bucket.path, key, problem)
+    return FAILURES

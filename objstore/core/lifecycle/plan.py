@@ -1,0 +1,179 @@
+"""Decides from the listing of one key which of its versions are due for removal.
+
+The daemon and the dry run of `objstore bucket lifecycle` both use this module. Listings have no tags, so a DueRemoval
+names every rule that is due if the tags match, and the caller reads the tags only if it has to.
+
+Times are in ticks of core/timestamp.py.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from typing import NamedTuple
+
+from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, midnight_after
+from objstore.core.timestamp import TICKS_PER_SECOND
+
+KEPT_VERSIONS_MAX = 100
+"""S3's limit for NewerNoncurrentVersions."""
+DUE_VERSIONS_MAX = 10_000
+"""The most noncurrent versions of one key in one plan. The oldest ones are chosen, and a later plan has the rest."""
+
+
+class LifecycleAction(Enum):
+    """The kinds of removal. The values are the names of the daemon's counters."""
+
+    EXPIRE = "expired"
+    REMOVE_VERSION = "versions_removed"
+    REMOVE_MARKER = "markers_removed"
+    ABORT_UPLOAD = "uploads_aborted"
+
+
+class ListedVersion(NamedTuple):
+    """A stored version or delete marker.
+
+    written: The time at which it was written.
+    changed: The time of its last change, which includes changes of its tags.
+    """
+
+    id: str
+    written: int
+    changed: int
+    size_bytes: int
+    is_marker: bool = False
+
+
+class ListedCurrent(NamedTuple):
+    """The entry under the key itself.
+
+    version_id: The version that it links to, or None if it is an object that was written without versioning.
+    """
+
+    changed: int
+    size_bytes: int
+    version_id: str | None = None
+
+
+class DueRemoval(NamedTuple):
+    """A removal that is due, provided that the tags match one of the rules.
+
+    version: The stored version to remove or to expire, or None for an object that was written without versioning.
+    due_s: The time since which all the rules have been due, in Unix seconds.
+    successor: The version whose arrival made this one noncurrent, or None if that was the current entry.
+    newer: The newest noncurrent versions before this one, which a rule may have to keep.
+    """
+
+    action: LifecycleAction
+    key: str
+    current: ListedCurrent | None
+    version: ListedVersion | None
+    rules: tuple[LifecycleRule, ...]
+    due_s: float
+    successor: ListedVersion | None = None
+    newer: tuple[ListedVersion, ...] = ()
+
+    @property
+    def needs_tags(self) -> bool:
+        return all(rule.tags for rule in self.rules)
+
+    def deciding_rule(self, tags: Mapping[str, str]) -> LifecycleRule | None:
+        """Returns the first rule that matches a version with these tags, or None."""
+        return next((rule for rule in self.rules if rule.matches_tags(tags)), None)
+
+
+@dataclass(frozen=True, slots=True)
+class LifecyclePlanner:
+    """Plans removals as of `now_s`. `day_s` is the length of a day, which only tests change."""
+
+    now_s: float
+    day_s: float = DAY_S
+
+    def plan(
+        self, rules: Sequence[LifecycleRule], key: str, current: ListedCurrent | None, versions: Iterable[ListedVersion]
+    ) -> list[DueRemoval]:
+        """Returns the due removals of one key, in the order in which to execute them.
+
+        rules: The enabled rules that match the key.
+        versions: The stored versions, newest first.
+
+        Noncurrent versions are removed oldest first, because the age of each one is counted from its successor.
+        """
+        found: deque[DueRemoval] = deque(maxlen=DUE_VERSIONS_MAX)
+        linked = successor = None
+        newer: tuple[ListedVersion, ...] = ()
+        count = 0
+        for version in versions:
+            count += 1
+            if current is not None and version.id == current.version_id:
+                linked = version
+            elif current is not None or successor is not None:
+                since = successor.written if successor is not None else version.written
+                if current is not None and (successor is None or (current.version_id and linked is None)):
+                    # The version precedes an unversioned object, or is newer than a version that was restored.
+                    since, successor = max(since, current.changed), None
+                found += self._noncurrent(rules, key, current, version, since, successor, newer)
+                if not version.is_marker and len(newer) < KEPT_VERSIONS_MAX:
+                    newer += (version,)
+            successor = version
+        last: list[DueRemoval] = []
+        if current is not None and (current.version_id is None or linked is not None):
+            last = self._expired(rules, key, current, linked)
+        elif current is None and count == 1 and successor is not None and successor.is_marker:
+            last = self._lone_marker(rules, key, successor)
+        return [*reversed(found), *last] if found else last
+
+    def _expired(
+        self, rules: Sequence[LifecycleRule], key: str, current: ListedCurrent, linked: ListedVersion | None
+    ) -> list[DueRemoval]:
+        modified_s = (current.changed if linked is None else linked.written) / TICKS_PER_SECOND
+        size_bytes = (linked or current).size_bytes
+        due = [
+            (at_s, rule)
+            for rule in rules
+            if (at_s := rule.expiry_s(modified_s, self.day_s)) is not None
+            if at_s <= self.now_s and rule.matches_size(size_bytes)
+        ]
+        return [DueRemoval(LifecycleAction.EXPIRE, key, current, linked, *_rules_and_time(due))] if due else []
+
+    def _noncurrent(
+        self,
+        rules: Sequence[LifecycleRule],
+        key: str,
+        current: ListedCurrent | None,
+        version: ListedVersion,
+        since: int,
+        successor: ListedVersion | None,
+        newer: tuple[ListedVersion, ...],
+    ) -> list[DueRemoval]:
+        due = [
+            (at_s, rule)
+            for rule in rules
+            if rule.noncurrent_days is not None and len(newer) >= (rule.kept_versions or 0)
+            if (at_s := midnight_after(since / TICKS_PER_SECOND, rule.noncurrent_days, self.day_s)) <= self.now_s
+            if rule.matches_size(version.size_bytes) and not (version.is_marker and rule.tags)
+        ]
+        if not due:
+            return []
+        chosen, due_s = _rules_and_time(due)
+        return [DueRemoval(LifecycleAction.REMOVE_VERSION, key, current, version, chosen, due_s, successor, newer)]
+
+    def _lone_marker(self, rules: Sequence[LifecycleRule], key: str, marker: ListedVersion) -> list[DueRemoval]:
+        """Plans the removal of a delete marker that hides no version. As in S3, Days and Date also apply to it."""
+        written_s = marker.written / TICKS_PER_SECOND
+        due = [
+            (at_s, rule)
+            for rule in rules
+            if not (rule.tags or rule.has_size_filter)
+            if (at_s := 0.0 if rule.removes_markers else rule.expiry_s(written_s, self.day_s)) is not None
+            if at_s <= self.now_s
+        ]
+        return [DueRemoval(LifecycleAction.REMOVE_MARKER, key, None, marker, *_rules_and_time(due))] if due else []
+
+
+def _rules_and_time(due: Sequence[tuple[float, LifecycleRule]]) -> tuple[tuple[LifecycleRule, ...], float]:
+    """Returns the rules, the one that became due first at the front, and the latest of their times."""
+    ordered = sorted(due, key=lambda pair: pair[0])
+    return tuple(rule for _, rule in ordered), ordered[-1][0]
