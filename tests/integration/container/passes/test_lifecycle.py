@@ -1,5 +1,7 @@
 """The container-lifecycle daemon against real servers: what it removes, and what it must keep."""
 
+import random
+
 import pytest
 
 from objstore.authz.removal import RULES
@@ -348,3 +350,72 @@ def test_rules_are_neither_accepted_nor_applied_with_legacy_versioning(world):
     assert world.run(bucket, days=2) == {FAILURES: 1}
     body = world.s3("GET", bucket, query=LIFECYCLE).body
     assert world.s3("PUT", bucket, query=LIFECYCLE, body=body).code == "InvalidBucketState"
+
+
+# Crashes
+
+
+class Killed(BaseException):
+    """The end of the daemon's process."""
+
+
+@long
+@pytest.mark.parametrize("versioning", [None, "Enabled", "Suspended"])
+def test_a_daemon_that_is_killed_before_any_of_its_writes_loses_nothing_and_finishes_later(world, versioning):
+    for survived in range(20):
+        bucket = world.bucket()
+        world.put(bucket, "k", b"body")
+        if versioning:
+            world.set_versioning(bucket, versioning)
+        world.set_rules(bucket, rule(expire(1)), rule(noncurrent(10)))
+        remaining = iter(range(survived))
+
+        def kill(environ, remaining=remaining):
+            if environ["REQUEST_METHOD"] in ("PUT", "DELETE") and next(remaining, None) is None:
+                raise Killed
+
+        world.pipeline.faults.append(kill)
+        try:
+            world.run(bucket, days=2)
+            break
+        except Killed:
+            assert world.s3("GET", bucket, "k").body == b"body"
+        finally:
+            world.pipeline.faults.remove(kill)
+        world.restart()
+        assert world.run(bucket, days=2)["expired"] == 1
+        if versioning == "Enabled":
+            assert world.s3("GET", bucket, "k", query={"versionId": "null"}).body == b"body"
+        for _ in range(2):
+            world.run(bucket, days=20)
+        assert world.versions(bucket) == []
+    assert survived == {None: 1, "Enabled": 3, "Suspended": 2}[versioning]
+
+
+@long
+@pytest.mark.parametrize("seed", range(4))
+def test_every_overwrite_that_races_with_a_scan_survives(world, seed):
+    """The scan has listed the old objects, and clients replace some of them at random moments of their removal."""
+    chance = random.Random(seed)
+    bucket = world.bucket(rule(expire(1)), versioning="Enabled" if seed % 2 else None)
+    names = [f"k{number}" for number in range(8)]
+    for name in names:
+        world.put(bucket, name, b"old")
+    replaced, writers = sorted(chance.sample(names, 6)), []
+
+    def overwrite(name, step_count):
+        until_count = len(world.nodes.seen) + step_count
+        while len(world.nodes.seen) < until_count and not is_done:
+            green.sleep(0.001)
+        world.put(bucket, name, b"new")
+
+    is_done = False
+    world.before_delete(
+        lambda: writers.extend(green.spawn(overwrite, name, chance.randrange(150)) for name in replaced)
+    )
+    world.run(bucket, days=2)
+    is_done = True
+    for writer in writers:
+        writer.join()
+    assert world.keys(bucket) == replaced
+    assert {world.s3("GET", bucket, name).body for name in replaced} == {b"new"}
