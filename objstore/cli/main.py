@@ -22,7 +22,7 @@ COMMANDS = {
     "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
     "init": "create a cluster's directory without starting it",
     "join": "add this machine to a cluster as a node, using a join token",
-    "status": "show the health of a running cluster, its processes and its daemons",
+    "status": "show the health, the capacity, the nodes and the drives of a running cluster",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
     "down": "stop a running cluster",
@@ -32,6 +32,7 @@ COMMANDS = {
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",
+    "bucket": "create, list and remove buckets; set their quota, versioning and public access",
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
     "rm": "delete objects, or containers with all their contents",
@@ -43,7 +44,9 @@ COMMANDS = {
     "access": "show a user's permissions on a container or an object, and the rule behind each",
     "share": "grant, list and revoke access to a container for other users or the public",
 }
-_OBJECT_COMMANDS = frozenset({"ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"})
+_OBJECT_COMMANDS = frozenset(
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"}
+)
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
