@@ -47,6 +47,8 @@ COMMANDS = {
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"}
 )
+_SUBCOMMANDS = {"bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket"}
+"""Actions of a command that have options of their own. Their modules are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
@@ -68,10 +70,12 @@ def main(
     argv = list(sys.argv[1:] if argv is None else argv)
     if not argv or argv[0] not in COMMANDS:
         return _usage(argv, terminal)
+    if " ".join(argv[:2]) in _SUBCOMMANDS:
+        argv[:2] = [" ".join(argv[:2])]
     command = importlib.import_module(_module_of(argv[0]))
     parser = argparse.ArgumentParser(
         prog=f"objstore {argv[0]}",
-        description=COMMANDS[argv[0]],
+        description=(COMMANDS | _SUBCOMMANDS)[argv[0]],
         epilog=command.EXAMPLE,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         add_help=argv[0] not in _OWN_HELP,
@@ -104,6 +108,8 @@ def run_command(run: Callable[[], int], terminal: Terminal) -> int:
 
 
 def _module_of(command: str) -> str:
+    if command in _SUBCOMMANDS:
+        return f"objstore.cli.objects.{command.replace(' ', '_')}"
     if command == "doctor":
         return "objstore.cli.doctor.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"

@@ -80,6 +80,33 @@ resource "aws_s3_bucket_cors_configuration" "photos" {
   }
 }
 
+resource "aws_s3_bucket_lifecycle_configuration" "photos" {
+  bucket = aws_s3_bucket_versioning.photos.bucket
+  rule {
+    id     = "all"
+    status = "Enabled"
+    filter {}
+    expiration { expired_object_delete_marker = true }
+    abort_incomplete_multipart_upload { days_after_initiation = 7 }
+    noncurrent_version_expiration {
+      noncurrent_days           = 30
+      newer_noncurrent_versions = 3
+    }
+  }
+  rule {
+    id     = "logs"
+    status = "Enabled"
+    filter {
+      and {
+        prefix                   = "logs/"
+        tags                     = { kind = "log" }
+        object_size_greater_than = 100
+      }
+    }
+    expiration { date = "2100-01-01T00:00:00Z" }
+  }
+}
+
 resource "aws_s3_bucket_policy" "photos" {
   bucket = aws_s3_bucket.photos.id
   policy = jsonencode({
@@ -164,6 +191,6 @@ def test_applied_twice_nothing_changes_and_then_all_of_it_goes(cluster, terrafor
         terraform("destroy", "-auto-approve")
     assert cluster.request("DELETE", LOCK)[0] == 204
 
-    assert "8 destroyed" in terraform("destroy", "-auto-approve")
+    assert "9 destroyed" in terraform("destroy", "-auto-approve")
     assert cluster.request("HEAD", "/tf-photos")[0] == 404
     assert json.loads(cluster.request("GET", STATE)[2])["resources"] == []

@@ -75,6 +75,12 @@ INVALID = {
 
 
 @pytest.mark.parametrize(("rules", "code"), INVALID.values(), ids=INVALID)
+@minio_differs(
+    "'(Invalid(Argument|StorageClass)|InternalError)' ==",
+    "MinIO has other codes. AWS's list of errors has MalformedXML for a document that does not match the schema.",
+    cases="no rule|1001|status|no action|1.5|days and date|two conditions|unknown condition|by size|transition",
+)
+@minio_differs("'' ==", "MinIO accepts these rules. AWS's user guide does not.", cases="as text|by tag|keep 101")
 def test_invalid_rules_are_refused_and_change_nothing(main, bucket, rules, code):
     assert put_rules(main, bucket, VALID["prefix"]).status == 200
     assert put_rules(main, bucket, *rules).code == code
@@ -123,6 +129,7 @@ def test_the_earliest_expiry_is_announced(main, bucket, name, body, tags, rule_i
     assert "x-amz-expiration" not in main.put(f"{bucket}/other", b"x").headers
 
 
+@minio_differs("None == 'a%20b'", "MinIO does not abort uploads by rule. The API reference has these headers.")
 def test_the_abort_of_an_upload_is_announced(main, bucket):
     assert put_rules(main, bucket, rule(abort(7) + expire(9), prefix("tmp/"), "a b")).status == 200
     begun = main.ask("POST", f"{bucket}/tmp/k?uploads")

@@ -30,6 +30,7 @@ example:
   objstore bucket set photos --quota none
   objstore bucket show photos
   objstore bucket list
+  objstore bucket lifecycle --help                 rules that remove old objects, versions and uploads
   objstore bucket remove photos                    remove an empty bucket; --force deletes its contents first
 
 Creating a bucket that you already have is not an error, and applies the given settings.

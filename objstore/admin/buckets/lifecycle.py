@@ -1,0 +1,104 @@
+"""A bucket's lifecycle rules through the S3 API, and a preview of what they remove."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from itertools import groupby
+from typing import NamedTuple
+from urllib.parse import unquote
+from xml.etree.ElementTree import Element
+
+from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
+from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner, ListedCurrent, ListedVersion
+from objstore.core.lifecycle.rules import LifecycleRule, LifecycleRules, covering_prefixes
+from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.http.status import HTTPStatus
+from objstore.s3.protocol.lifecycle_document import render_rules, rules_of_document
+
+_SUBRESOURCE = {"lifecycle": ""}
+
+
+class PreviewedRemoval(NamedTuple):
+    """A removal that a rule makes due. `id` is that of the version or of the upload."""
+
+    action: LifecycleAction
+    key: str
+    id: str
+    size_bytes: int
+    rule_id: str
+
+
+def read_rules(s3: S3Client, bucket: str) -> list[LifecycleRule]:
+    """Raises ClientError."""
+    body = s3.read(bucket, "lifecycle", absent="NoSuchLifecycleConfiguration")
+    return [] if body is None else rules_of_document(body, str)
+
+
+def write_rules(s3: S3Client, bucket: str, rules: Sequence[LifecycleRule]) -> None:
+    """Replaces all rules of a bucket. Raises ClientError."""
+    s3.request("PUT" if rules else "DELETE", bucket, _SUBRESOURCE, render_rules(rules) if rules else b"")
+
+
+def preview(s3: S3Client, bucket: str, rules: LifecycleRules, at_s: float) -> Iterator[PreviewedRemoval]:
+    """Yields what one scan would remove at a time, if the bucket stays as it is. Raises ClientError."""
+    planner = LifecyclePlanner(at_s)
+    for prefix in covering_prefixes(rules.enabled):
+        listed = _listing(s3, bucket, "versions", "ListVersionsResult", prefix, "VersionId")
+        for key, elements in groupby(listed, _key):
+            current, versions = _versions(list(elements))
+            for due in planner.plan(rules.for_key(key), key, current, versions):
+                assert due.version is not None
+                tags = _tags(s3, f"{bucket}/{key}", due.version.id) if due.needs_tags else {}
+                if (rule := due.deciding_rule(tags)) is not None:
+                    yield PreviewedRemoval(due.action, key, due.version.id, due.version.size_bytes, rule.id)
+    for prefix in covering_prefixes(rule for rule in rules.enabled if rule.abort_days is not None):
+        for upload in _listing(s3, bucket, "uploads", "ListMultipartUploadsResult", prefix, "UploadId"):
+            first = rules.first_abort(_key(upload), _seconds(upload, "Initiated"))
+            if first is not None and first[0] <= at_s:
+                upload_id = upload.findtext("UploadId", "")
+                yield PreviewedRemoval(LifecycleAction.ABORT_UPLOAD, _key(upload), upload_id, 0, first[1].id)
+
+
+def _versions(elements: Sequence[Element]) -> tuple[ListedCurrent | None, list[ListedVersion]]:
+    current, versions = None, []
+    for each in elements:
+        ticks, is_marker = int(_seconds(each, "LastModified")) * TICKS_PER_SECOND, each.tag == "DeleteMarker"
+        version = ListedVersion(
+            each.findtext("VersionId", ""), ticks, ticks, int(each.findtext("Size", "0")), is_marker
+        )
+        versions.append(version)
+        if each.findtext("IsLatest") == "true" and not is_marker:
+            current = ListedCurrent(ticks, version.size_bytes, version.id)
+    return current, versions
+
+
+def _listing(s3: S3Client, bucket: str, subresource: str, root: str, prefix: str, id_name: str) -> Iterator[Element]:
+    """Yields the versions, delete markers or uploads of all pages. `id_name` is VersionId or UploadId."""
+    query = {subresource: "", "prefix": prefix, "encoding-type": "url"}
+    while True:
+        page = response_document(s3.request("GET", bucket, query).body, root)
+        yield from (each for each in page if each.tag in ("Version", "DeleteMarker", "Upload"))
+        if page.findtext("IsTruncated") != "true":
+            return
+        query["key-marker"] = unquote(page.findtext("NextKeyMarker", ""))
+        query[f"{id_name.removesuffix('Id').lower()}-id-marker"] = page.findtext(f"Next{id_name}Marker", "")
+
+
+def _tags(s3: S3Client, path: str, version_id: str) -> Mapping[str, str]:
+    try:
+        body = s3.request("GET", path, {"tagging": "", "versionId": version_id}).body
+    except S3Refused as error:
+        if error.status != HTTPStatus.NOT_FOUND:
+            raise
+        return {}  # The version has been deleted since it was listed.
+    tags = response_document(body, "Tagging").iter("Tag")
+    return {tag.findtext("Key", ""): tag.findtext("Value", "") for tag in tags}
+
+
+def _key(element: Element) -> str:
+    return unquote(element.findtext("Key", ""))
+
+
+def _seconds(element: Element, name: str) -> float:
+    return datetime.fromisoformat(element.findtext(name, "")).timestamp()
