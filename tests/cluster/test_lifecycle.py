@@ -36,4 +36,4 @@ def test_an_encrypted_versioned_bucket_is_emptied_despite_a_crash_and_a_node_tha
         with cluster.killed(cluster.nodes[0]):
             until(lambda: s3.get("/logs?versions").texts("*/Key") == ["kept"], "all versions are removed", 120, 1)
             assert s3.get("/logs/kept").body == b"kept"
-        assert "container-lifecycle" in str(cluster.status())
+        assert "container-lifecycle" in cluster.objstore("status", tmp_path / "cluster", "--json")[1]
