@@ -1492,6 +1492,7 @@ NAMES: dict[str, dict[str, str]] = {
         "swifts_uploads": "uploads_created_by_swift",
     },
     "objstore.s3.operations.multipart.upload": {"Part": "UploadedPart", "Upload": "MultipartUpload"},
+    "objstore.s3.operations.objects": {"expiration": "objstore.compatibility.retired:expiration"},
     "objstore.s3.operations.sts": {"answer": "respond", "is_asked": "is_sts_request"},
     "objstore.s3.protocol.checksums": {
         "announced": "trailer_algorithm",

@@ -103,3 +103,9 @@ class MemoryIntentMarker:
 
     def abandon(self) -> None:
         self.is_abandoned = True
+
+
+def expiration(delete_at: str) -> str:
+    """Returns x-amz-expiration for an object with this X-Delete-At. s3/expiration.py now builds that header."""
+    moment = Timestamp(int(delete_at) * 100_000).http_date if delete_at.isdigit() else ""
+    return f'expiry-date="{moment}", rule-id="X-Delete-At"'
