@@ -22,6 +22,8 @@ from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.agent.distribution import ROUND_EVERY_S
 from objstore.cluster.agent.service import Agent
 from objstore.cluster.directory import MEMBERS_FILE, ClusterDirectory
+from objstore.cluster.formation.endpoint import PeerEndpoint, member_state
+from objstore.cluster.formation.secret import read_key
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.peer_allowlist import rsync_allowlist
 from objstore.cluster.local.servers import read_servers, scan_servers
@@ -30,6 +32,7 @@ from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.http.server.listener import Server, ServerLimits
 from objstore.http.transport.tls import server_context
+from objstore.http.wsgi.environ import WSGIApp
 from objstore.node import rsync_daemon
 from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
@@ -40,7 +43,7 @@ from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.telemetry import logs
 
 ROLE = "agent"
-_LIMITS = ServerLimits(
+LIMITS = ServerLimits(
     head_timeout_s=10.0, keepalive_timeout_s=5.0, client_timeout_s=10.0, body_bytes_per_s=10_000.0, max_connections=512
 )
 _THREADS = 8
@@ -80,7 +83,7 @@ def serve(directory: ClusterDirectory, is_alone: bool, worker: Worker) -> None:
         logs.log_to_file(directory.log_file(ROLE, worker.program.node))
     rounds, served, tls = _prepare(directory)
     (sock,) = worker.sockets.values()
-    http = Server(sock, AgentApp(served, rounds.in_thread), limits=_LIMITS, logger=_log, tls=tls)
+    http = Server(sock, _application(directory, served, rounds), limits=LIMITS, logger=_log, tls=tls)
     task = green.spawn(http.serve)
     watchdog = spawn_watchdog()
     loop = green.spawn(rounds.run, served)
@@ -119,6 +122,15 @@ def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.S
     except OSError as error:
         raise CannotStart([f"{directory.etc / CERTIFICATE_FILE}: cannot be used ({error})"]) from None
     return rounds, served, tls
+
+
+def _application(directory: ClusterDirectory, served: Agent, rounds: _Rounds) -> WSGIApp:
+    """Returns the agent's API. A node that was started with --peers also serves the peers that have no cluster yet."""
+    app, key, me = AgentApp(served, rounds.in_thread), read_key(directory.etc), served.membership.me
+    if key is None or me is None:
+        return app
+    state = partial(member_state, directory, served.membership)
+    return PeerEndpoint(key, me.ip, me.fingerprint, state, rounds.in_thread, app)
 
 
 def _admit_to_rsync(directory: ClusterDirectory, addresses: Sequence[str]) -> None:

@@ -17,12 +17,13 @@ from tests.support.packages import ToolsMissing, apt_install, programs, run
 
 __all__ = [
     "Tools", "ToolsMissing", "browser", "duplicity", "hadoop", "install", "javascript_sdk", "prometheus", "python_with",
-    "s5cmd",
+    "s5cmd", "helm",
 ]  # fmt: skip
 
 HERE = Path(__file__).parent
 REQUIREMENTS = HERE.parents[1] / "requirements"
 S5CMD = "s5cmd=2.3.0"
+HELM = "kubernetes-helm=4.2.0"
 NODE_MAJOR_MIN = 20
 _MAVEN_CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath"
 
@@ -78,16 +79,25 @@ def javascript_sdk() -> tuple[Path, Path]:
 
 def s5cmd() -> Path:
     """conda-forge's build, since Debian 12 has none; without micromamba, the one in PATH. Raises ToolsMissing."""
+    return _from_conda_forge("s5cmd", S5CMD)
+
+
+def helm() -> Path:
+    """conda-forge's build, since Debian has none; without micromamba, the one in PATH. Raises ToolsMissing."""
+    return _from_conda_forge("helm", HELM)
+
+
+def _from_conda_forge(program: str, package: str) -> Path:
     micromamba = shutil.which("micromamba")
     if micromamba is None:
-        if (found := shutil.which("s5cmd")) is None:
-            raise ToolsMissing("neither s5cmd nor micromamba, which would install it, is in PATH")
+        if (found := shutil.which(program)) is None:
+            raise ToolsMissing(f"neither {program} nor micromamba, which would install it, is in PATH")
         return Path(found)
 
     def conda_install(folder: Path) -> None:
-        run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", S5CMD])
+        run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", package])
 
-    return _installed("s5cmd", S5CMD.encode(), conda_install) / "bin" / "s5cmd"
+    return _installed(program, package.encode(), conda_install) / "bin" / program
 
 
 def hadoop() -> tuple[Path, str]:

@@ -16,7 +16,7 @@ import ctypes
 import os
 import random
 import subprocess
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import ParamSpec, TypeVar
@@ -65,6 +65,7 @@ class Network:
         self.names = list(names)
         self._prefix, self._bits = ("fd00:213:77::", 64) if is_ipv6 else ("10.213.77.", 24)
         self._tag = f"ost-{os.getpid()}-{random.randrange(1 << 20):05x}"
+        self._numbers = {name: index + 1 for index, name in enumerate(self.names)}
         self._made: list[str] = []
         self._callers: dict[str, ThreadPoolExecutor] = {}
 
@@ -90,7 +91,18 @@ class Network:
         self._made.clear()
 
     def address(self, name: str) -> str:
-        return f"{self._prefix}{self.names.index(name) + 1}"
+        return f"{self._prefix}{self._numbers[name]}"
+
+    def renumber(self, numbers: Mapping[str, int]) -> None:
+        """Gives these nodes new addresses, which end in the given numbers. Nodes may swap their addresses."""
+        for name in numbers:
+            _ip("-n", self._name_of(name), "addr", "del", f"{self.address(name)}/{self._bits}", "dev", "eth0")
+        self._numbers.update(numbers)
+        for name in numbers:
+            address = f"{self.address(name)}/{self._bits}"
+            _ip("-n", self._name_of(name), "addr", "add", address, "dev", "eth0", *self._at_once)
+        for name in self.names:
+            self._neighbour(name, "flush")
 
     @property
     def _at_once(self) -> list[str]:

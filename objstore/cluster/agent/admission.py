@@ -51,6 +51,7 @@ class Applicant:
 
     name: The requested name, or "" for the next free one.
     drives: The weight of each drive, by name.
+    replaces: For a node that has lost its directory, the fingerprint of the certificate that it had.
     """
 
     id: str
@@ -61,6 +62,7 @@ class Applicant:
     fingerprint: str
     ports: dict[str, int]
     drives: dict[str, int]
+    replaces: str = ""
 
     def to_json(self) -> bytes:
         fields: dict[str, Any] = {name: getattr(self, name) for name in self.__dataclass_fields__}
@@ -83,6 +85,7 @@ def applicant_of(fields: Fields) -> Applicant:
         fingerprint=fields.hexadecimal("fingerprint", 32),
         ports=members_file.ports_of(fields),
         drives=weights,
+        replaces=fields.text("replaces", 64) if "replaces" in fields else "",
     )
 
 
@@ -194,9 +197,14 @@ def address_of(node: ClusterMember) -> NodeAddress:
 
 def _member(applicant: Applicant, members: Members) -> ClusterMember:
     known = members.by_id(applicant.id)
-    if known is not None and known.fingerprint != applicant.fingerprint:
+    if known is not None and known.fingerprint not in (applicant.fingerprint, applicant.replaces):
         raise members_file.MembersError(
             f"node id {applicant.id} belongs to {known.name}, which has a different certificate"
+        )
+    if members_file.is_host_name(applicant.ip) and not members.has_host_names:
+        # Nodes of earlier releases, which may be among the members, cannot read a members file with host names.
+        raise members_file.MembersError(
+            f"{applicant.ip}: the nodes of this cluster are known by their IP addresses, so a new node needs one too"
         )
     name = known.name if known is not None else applicant.name or members_file.free_name(members)
     node = ClusterMember(

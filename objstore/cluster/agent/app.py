@@ -100,7 +100,7 @@ class AgentApp:
         try:
             response = self._respond(request, (request.method, environ[RAW_TARGET]))
         except Exception as error:  # The request boundary.
-            response = _error(error, request)
+            response = response_of_error(error, request)
         return cast(Iterable[bytes], response(environ, start_response))  # WebOb has no type annotations.
 
     def _respond(self, request: management.Request, route_key: tuple[str, str]) -> management.Response:
@@ -124,7 +124,7 @@ class AgentApp:
         return response_of(HTTPStatus.OK, {"Content-Type": route.content_type}, result)
 
 
-def _error(error: Exception, request: management.Request) -> management.Response:
+def response_of_error(error: Exception, request: management.Request) -> management.Response:
     if isinstance(error, VersionConflict | ChangeRefused | ForeignRing):
         return response_of(HTTPStatus.CONFLICT, {"Content-Type": JSON}, encode_refusal(error))
     status = _STATUS.get(type(error))

@@ -37,6 +37,7 @@ from objstore.cluster.setup.node_layout import ProxyListener, SharedSecrets
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.state.ring_install import InstalledRings
+from objstore.cluster.state.ring_manifest import RingSet
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust import certificate
 from objstore.cluster.trust.channel import AgentPeer, exchange
@@ -109,7 +110,7 @@ def join(
         say("received the cluster's secrets")
     else:
         say("resuming the interrupted join; no token is needed")
-    write = _JoinSteps(directory, draft, plan, state, fs)
+    write = JoinSteps(directory, draft, plan, state, fs)
     try:
         node, members = write.admitted()
     except KeyReplaced:
@@ -117,10 +118,11 @@ def join(
             raise
         state = _renew(draft, plan, token, state, fs)
         say("the cluster key was replaced after the join began; received the secrets again")
-        write = _JoinSteps(directory, draft, plan, state, fs)
+        write = JoinSteps(directory, draft, plan, state, fs)
         node, members = write.admitted()
     say(f"joined as node {node.name} in zone {node.zone}, with drive weights {_shown(write.weights)}")
-    write.files(node, members)
+    write.write_files(node, members, write.coordinator_rings())
+    write.commit()
     return node
 
 
@@ -187,7 +189,7 @@ def _redeem_token(peer: AgentPeer, token: Token, node_id: str) -> tuple[SharedSe
         raise JoinError(f"{error}; the token has been used; create another with: objstore node token DIR") from None
 
 
-class _JoinSteps:
+class JoinSteps:
     """Steps 3 to 5 of a join."""
 
     def __init__(self, directory: ClusterDirectory, draft: Path, plan: JoinPlan, state: JoinState, fs: Fs) -> None:
@@ -215,10 +217,15 @@ class _JoinSteps:
         weights = drive_weights.weights_of(self._plan.drives.paths, self._plan.weight, is_by_size=is_by_size)
         return {name: int(weight) for name, weight in weights.items()}
 
-    def admitted(self) -> tuple[ClusterMember, Members]:
+    def check_drives(self) -> None:
+        """Starts the draft afresh with the cluster's secrets, and checks the drives against them. Raises DriveError."""
         self._clear()
         node_layout.write_shared(self._draft, self._state.shared)
         check_data(self._plan.drives, load_cluster(self._draft).secrets)
+
+    def admitted(self, replaces: str = "") -> tuple[ClusterMember, Members]:
+        """Runs steps 3 and 4. Applicant describes `replaces`."""
+        self.check_drives()
         state, plan = self._state, self._plan
         for drive in plan.drives.paths:
             check_unused(drive, self._is_in_use)
@@ -231,6 +238,7 @@ class _JoinSteps:
             state.identity.fingerprint,
             {kind: state.first_port + offset for offset, kind in enumerate(STORAGE_KINDS)},
             self.weights,
+            replaces,
         )
         body = self._with_any_key(
             lambda: self._calls.body_of(self._coordinator, "POST", "/v1/nodes", applicant.to_json(), timeout_s=PLAN_S)
@@ -283,12 +291,16 @@ class _JoinSteps:
             self._fs.replace_file(str(self._draft / KEY_FILE), f"{key.text()}\n".encode(), 0o600)
             self._key, self._signing = key, key.signing
 
-    def files(self, node: ClusterMember, members: Members) -> None:
+    def coordinator_rings(self) -> RingSet:
+        return self._calls.rings(self._coordinator)
+
+    def write_files(self, node: ClusterMember, members: Members, rings: RingSet, *, is_stale: bool = True) -> None:
+        """Completes the draft. `is_stale` is false only for drives that have been in the rings from the beginning and
+        have never been used."""
         draft, state, plan = self._draft, self._state, self._plan
-        for drive in plan.drives.paths:
+        for drive in plan.drives.paths if is_stale else ():
             remove_labels(self._fs, drive)
             mark_stale(self._fs, drive)
-        rings = self._calls.rings(self._coordinator)
         InstalledRings(draft, self._fs).install(rings)
         node_layout.write_identity(draft, state.identity)
         node_layout.write_node(draft, node, members, plan.drives)
@@ -297,8 +309,11 @@ class _JoinSteps:
             proxy = ProxyListener(ip, plan.proxy_port or free_port(ip), plan.proxy_workers)
             node_layout.write_proxy(draft, proxy, state.shared)
         members_file.write(draft, members, self._fs)
-        draft.chmod(0o755)
-        self._fs.rename_durable(str(draft), str(self._directory.etc))
+
+    def commit(self) -> None:
+        """Renames the draft to DIR/etc."""
+        self._draft.chmod(0o755)
+        self._fs.rename_durable(str(self._draft), str(self._directory.etc))
         # Remove the state last, because an interrupted join cannot resume without it.
         self._fs.unlink(str(self._directory.etc / STATE))
 

@@ -134,19 +134,14 @@ class Succession:
         """Resolves a split brain in favour of this coordinator, by starting a later term with rings that are newer than
         any other node can have produced."""
         self._coordinator.rings()
-        self._jump()
+        jump_version(self._etc, self._fs)
         members = self._membership.take_over()
         _log.warning("overriding any other ring coordinator term=%d", members.term)
         return f"this node is the ring coordinator, now in term {members.term}; any other coordinator will step down"
 
-    def _jump(self) -> None:
-        manifest = read_manifest(self._etc, self._fs) or RingManifest()
-        jumped = replace(manifest, version=manifest.version + TAKEN_OVER_JUMP)
-        self._fs.replace_file(str(self._etc / FILE_NAME), jumped.to_bytes(), FILE_MODE)
-
     def _rebuild(self, lost: str) -> str:
         source = self._fetch_newest()
-        self._jump()
+        jump_version(self._etc, self._fs)
         rings = self._coordinator.rebuild_from_rings()
         self._membership.take_over()
         _log.warning("took the coordinator role over from lost node=%s rings=%d", lost, rings.version)
@@ -203,6 +198,13 @@ class Succession:
             os.close(fd)
             self._fs.unlink(draft)
         self._fs.replace_file(str(self._etc / name), data, FILE_MODE)
+
+
+def jump_version(etc: Path, fs: Fs) -> None:
+    """Raises the version of the rings above any that a lost coordinator can have produced. Raises OSError."""
+    manifest = read_manifest(etc, fs) or RingManifest()
+    jumped = replace(manifest, version=manifest.version + TAKEN_OVER_JUMP)
+    fs.replace_file(str(etc / FILE_NAME), jumped.to_bytes(), FILE_MODE)
 
 
 def _handed_over(body: bytes, what: str) -> tuple[Members, dict[str, bytes]]:

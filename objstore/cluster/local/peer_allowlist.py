@@ -63,6 +63,7 @@ class PeerAllowlist:
         self._clock = clock or SystemClock()
         self._own = own
         self._later = later
+        self._hosts_by_file: dict[str, set[str]] = {}
         self._by_file: dict[str, frozenset[str]] = {}
         self._signatures: dict[str, tuple[int, ...]] = {}
         self._local: frozenset[str] = frozenset()
@@ -141,20 +142,17 @@ class PeerAllowlist:
                 continue
             self._signatures[name] = signature
             try:
-                self._by_file[name] = frozenset(self._addresses_in(path))
+                self._hosts_by_file[name] = _hosts_in(path)
             except (RingFileError, MembersError) as error:
                 self._problems.append(str(error))
         for name in self._by_file.keys() - present.keys():
             # A file may be missing briefly while it is replaced by hand, so its addresses stay until it is read again.
             self._signatures.pop(name, None)
+        # Names are resolved at every reload, because a node may have returned with another address.
+        for name, hosts in self._hosts_by_file.items():
+            self._by_file[name] = frozenset(self._addresses_of(hosts, self._swift_dir / name))
 
-    def _addresses_in(self, path: Path) -> Iterator[str]:
-        """Yields the addresses in a ring or in the members file. A node that runs only a proxy is in no ring."""
-        if path.name.endswith(RING_SUFFIX):
-            hosts = ring_hosts(load(path))
-        else:
-            found = members.read(path.parent)
-            hosts = set() if found is None else set(found.addresses())
+    def _addresses_of(self, hosts: set[str], path: Path) -> Iterator[str]:
         for host in sorted(hosts):
             try:
                 yield from _resolved(host)
@@ -217,6 +215,14 @@ def plain_address(peer: str) -> str:
         return bare
     mapped = getattr(address, "ipv4_mapped", None)
     return str(mapped or address)
+
+
+def _hosts_in(path: Path) -> set[str]:
+    """Returns the hosts in a ring or in the members file. A node that runs only a proxy is in no ring."""
+    if path.name.endswith(RING_SUFFIX):
+        return ring_hosts(load(path))
+    found = members.read(path.parent)
+    return set() if found is None else set(found.addresses())
 
 
 def _resolved(host: str) -> set[str]:

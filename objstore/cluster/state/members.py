@@ -30,8 +30,11 @@ from objstore.runtime.net.listen import Address, format_address
 
 FILE_NAME = MEMBERS_FILE
 NODES_MAX = 1000
+HOST_MAX = 253
 BYTES_MAX = 1 << 20
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,31}\Z")
+_HOST_NAME = re.compile(r"(?=.{1,253}\Z)(?:(?!-)[a-z0-9_-]{1,63}\.)*(?![0-9]+\Z|0x|-)[a-z0-9_-]{1,63}\Z")
+"""A name in lower case. Its last label is not a number, which the resolver would read as part of an address."""
 _ZONE_NUMBER_MAX = (1 << 31) - 1
 
 MembersVersion = tuple[int, int]
@@ -48,6 +51,7 @@ class ClusterMember:
 
     zone: The zone name that the operator gave.
     zone_number: The number of that zone in the rings.
+    ip: The node's IP address, or its host name if it was started with a list of peers (cluster/formation/).
     ports: The ports of the node's storage servers, by kind.
     """
 
@@ -87,6 +91,10 @@ class Members:
         found = self.by_id(self.holder)
         assert found is not None, "parse() and the changes below keep the holder among the nodes"
         return found
+
+    @property
+    def has_host_names(self) -> bool:
+        return any(is_host_name(node.ip) for node in self.nodes)
 
     def by_id(self, node_id: str) -> ClusterMember | None:
         return next((node for node in self.nodes if node.id == node_id), None)
@@ -228,15 +236,28 @@ def member_of(fields: Fields) -> ClusterMember:
 
 
 def ip_of(fields: Fields) -> str:
-    """Parses an IP address. Host names are refused, because the value goes into rings and allowlists. Raises
-    BadFields."""
+    """Parses an IP address or a host name. Raises BadFields."""
     try:
-        address = ipaddress.ip_address(fields.text("ip", 64))
+        return normal_host(fields.text("ip", HOST_MAX))
+    except ValueError as error:
+        raise BadFields(f"ip: {error}") from None
+
+
+def normal_host(text: str) -> str:
+    """Validates a node's address or host name, which goes into rings, ini files and allowlists. Raises ValueError."""
+    if is_host_name(text):
+        return text
+    try:
+        address = ipaddress.ip_address(text)
     except ValueError:
-        raise BadFields("ip: expected an IPv4 or IPv6 address") from None
+        raise ValueError("expected an IPv4 or IPv6 address, or a host name in lower case") from None
     if address.is_unspecified or address.is_multicast:
-        raise BadFields("ip: expected a unicast address")
+        raise ValueError("expected a unicast address")
     return str(address)
+
+
+def is_host_name(text: str) -> bool:
+    return _HOST_NAME.match(text) is not None
 
 
 def ports_of(fields: Fields) -> dict[str, int]:

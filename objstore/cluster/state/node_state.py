@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from objstore.cluster.state.members import NODES_MAX, MembersVersion
+from objstore.cluster.state.members import HOST_MAX, NODES_MAX, MembersVersion
 from objstore.cluster.state.ring_install import RingState, state_of
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import OLDEST, KeyVersion
@@ -210,7 +210,7 @@ def _node_fact(fields: Fields) -> ObservedNode:
     is_known = fields.plain().get("age_ms") is not None
     return ObservedNode(
         fields.text("name", 64),
-        fields.text("ip", 64),
+        fields.text("ip", HOST_MAX),
         fields.number("age_ms") / 1000 if is_known else None,
         state_of(fields.object("rings")),
         fields.text("problem", 4096),

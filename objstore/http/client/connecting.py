@@ -12,12 +12,20 @@ from objstore.http.client.errors import ConnectFailed, ConnectTimedOut
 from objstore.http.transport.stream import PlainStream, prepare
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.runtime.net.listen import format_address
+from objstore.runtime.net.peer_resolver import PeerResolver
 from objstore.runtime.net.resolver import SocketAddress, addresses_of, with_deadlines
 
 S = TypeVar("S")
 Begin = Callable[[PlainStream, float], S]
 """Takes a new connection and a deadline, and sets up something on it, such as a TLS session. If it raises
 ConnectFailed, it has closed the connection."""
+Resolve = Callable[[str, int, float], list[SocketAddress]]
+_peer_resolver = PeerResolver()
+
+
+def connected_to_peer(host: str, port: int, timeout_s: float) -> PlainStream:
+    """Works like connected() for a server of the cluster, whose last known address is used while DNS fails."""
+    return connect_and_begin(_no_setup, host, port, timeout_s, _peer_resolver.addresses_of)
 
 
 def connected(host: str, port: int, timeout_s: float) -> PlainStream:
@@ -28,11 +36,11 @@ def connected(host: str, port: int, timeout_s: float) -> PlainStream:
     return connect_and_begin(_no_setup, host, port, timeout_s)
 
 
-def connect_and_begin(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
+def connect_and_begin(begin: Begin[S], host: str, port: int, timeout_s: float, resolve: Resolve | None = None) -> S:
     """Opens a connection and returns the result of `begin`. If `begin` fails, the next address is tried as well."""
     deadline = monotonic() + timeout_s
     try:
-        addresses = addresses_of(host, port, timeout_s)
+        addresses = (resolve or addresses_of)(host, port, timeout_s)
     except TimedOut:
         raise ConnectFailed(f"{host}: the name was not resolved within {timeout_s:g} s") from None
     except OSError as error:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import ClassVar
 
-from objstore.http.client.connecting import connected
+from objstore.http.client.connecting import connected, connected_to_peer
 from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity
 from objstore.http.client.times_line import TimesCall, TimesLines
@@ -44,6 +44,7 @@ class ConnectionPool:
         self._identity = current_identity() if dial is None else None
         self._peers: dict[Address, PeerVerifier] = {}
         self._times = TimesLines(self.connect_new)
+        self._connected = connected if self._identity is None else connected_to_peer
 
     def connect(self, host: str, port: int, timeout_s: float) -> PeerConnection:
         """Returns a usable idle connection, or else a new one. host is an IP address or a name. Raises
@@ -57,7 +58,7 @@ class ConnectionPool:
 
     def connect_new(self, host: str, port: int, timeout_s: float) -> PeerConnection:
         """Opens a new connection even if an idle one exists. Raises ConnectFailed."""
-        stream = (self._dial or connected)(host, port, timeout_s)
+        stream = (self._dial or self._connected)(host, port, timeout_s)
         connection = PeerConnection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
         try:
             connection.identify()
@@ -75,7 +76,7 @@ class ConnectionPool:
 
     def _probe(self, address: Address, timeout_s: float, method: str, path: str) -> ProbeResponse:
         """Sends one request on a separate connection, so that a timeout does not spoil the caller's connection."""
-        connection = PeerConnection(self, address, connected(*address, timeout_s), is_reused=False)
+        connection = PeerConnection(self, address, self._connected(*address, timeout_s), is_reused=False)
         try:
             headers = [("Host", format_address(address)), ("Content-Length", "0"), self._peers[address].header]
             connection.send_request(method, path, headers, timeout_s=timeout_s)

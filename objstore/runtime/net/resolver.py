@@ -30,19 +30,22 @@ def addresses_of(host: str, port: int, timeout_s: float) -> list[SocketAddress]:
 
     Raises OSError or green.TimedOut.
     """
+    literal = literal_address(host, port)
+    if literal is not None:
+        return [literal]
+    with green.deadline(timeout_s):
+        return _resolver.run(look_up, host, port)
+
+
+def literal_address(host: str, port: int) -> SocketAddress | None:
+    """Returns the socket address if `host` is an IP address, and None if it is a name."""
     for family in (_socket.AF_INET, _socket.AF_INET6):
         try:
             _socket.inet_pton(family, host)
-            return [SocketAddress(family, (host, port))]
+            return SocketAddress(family, (host, port))
         except OSError:
             continue
-    try:
-        with green.deadline(timeout_s):
-            found = _resolver.run(_look_up, host, port)
-    except UnicodeError as error:
-        # The name has a label that is empty or longer than 63 bytes.
-        raise OSError(str(error)) from None
-    return found[:_ADDRESSES_MAX]
+    return None
 
 
 def with_deadlines(addresses: Sequence[SocketAddress], deadline: float) -> Iterator[tuple[SocketAddress, float]]:
@@ -55,6 +58,11 @@ def with_deadlines(addresses: Sequence[SocketAddress], deadline: float) -> Itera
         yield address, now + max(0.0, deadline - now) / (len(addresses) - index)
 
 
-def _look_up(host: str, port: int) -> list[SocketAddress]:
-    found = _socket.getaddrinfo(host, port, 0, _socket.SOCK_STREAM)
-    return [SocketAddress(int(entry[0]), tuple(entry[4])) for entry in found]
+def look_up(host: str, port: int) -> list[SocketAddress]:
+    """Resolves a name, and blocks for as long as the C library does. Raises OSError."""
+    try:
+        found = _socket.getaddrinfo(host, port, 0, _socket.SOCK_STREAM)
+    except UnicodeError as error:
+        # The name has a label that is empty or longer than 63 bytes.
+        raise OSError(str(error)) from None
+    return [SocketAddress(int(entry[0]), tuple(entry[4])) for entry in found[:_ADDRESSES_MAX]]

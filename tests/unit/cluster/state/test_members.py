@@ -43,7 +43,7 @@ def node(**changes):
         pytest.param(changed(cluster="x" * 32), "cluster: expected 32 hexadecimal digits", id="no hex"),
         pytest.param(changed(nodes=[]), "holder: expected", id="nobody"),
         pytest.param(changed(nodes=[node(), node()]), "two have the same id", id="twice"),
-        pytest.param(changed(nodes=[node(ip="n1.example")]), "ip: expected an IPv4 or IPv6 address", id="a name"),
+        pytest.param(changed(nodes=[node(ip="n1/example")]), "ip: expected an IPv4 or IPv6 address", id="a path"),
         pytest.param(changed(nodes=[node(ip="0.0.0.0")]), "ip: expected a unicast address", id="everywhere"),
         pytest.param(changed(nodes=[node(agent_port=0)]), "agent_port: expected", id="no port"),
         pytest.param(changed(nodes=[node(name="../n1")]), "name: expected 1 to 32 letters", id="a path for a name"),

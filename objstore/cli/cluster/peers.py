@@ -1,0 +1,117 @@
+"""The options of `objstore up` with which several machines form one cluster from identical settings."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from pathlib import Path
+
+from objstore.cli.environment import secret
+from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
+from objstore.cluster.directory import DEVICE, ClusterDirectory
+from objstore.cluster.formation.peer_list import PeerListError, parse_peer, parse_peers
+from objstore.cluster.formation.secret import SECRET_CHARACTERS_MIN
+from objstore.cluster.setup.init import InitError, InitPlan, check_directory
+from objstore.config.errors import ConfigError
+from objstore.core.errors import DomainError
+from objstore.node.formation import PeerSettings, in_child_process, prepare_node
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process import lock
+
+SECRET_VARIABLE = "OBJSTORE_CLUSTER_SECRET"
+_CREATE_SECRET = "create one with: openssl rand -hex 24"
+_NODE_PORTS = range(2, 65533)
+"""The agent listens one port below the first storage server, and three more ports follow that server's."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("one node of a cluster of several machines")
+    group.add_argument(
+        "--peers",
+        default="",
+        metavar="HOST,HOST,...",
+        help=f"host names of all nodes, including this one; every node needs the same list and {SECRET_VARIABLE}",
+    )
+    group.add_argument(
+        "--peer-name",
+        default="",
+        metavar="HOST",
+        help="this node's entry in --peers (default: the one with this machine's host name or address)",
+    )
+
+
+def prepare(
+    directory: ClusterDirectory,
+    arguments: argparse.Namespace,
+    plan: InitPlan,
+    drives: Sequence[Path],
+    terminal: Terminal,
+) -> int | None:
+    """Waits until the node belongs to a cluster. Raises CommandError.
+
+    Returns None if the node can start, and otherwise the exit code of the command.
+    """
+    settings = _settings(arguments, plan, tuple(drives) or (directory.root / "drives" / DEVICE,))
+    cluster_secret = _cluster_secret(terminal)
+    if directory.exists and not directory.members_file.exists():
+        raise CommandError(
+            f"{directory.root}: contains a single-machine cluster, which cannot have peers; start it without --peers, "
+            "or use an empty directory"
+        )
+    if lock.is_held(directory.run):
+        return None
+
+    def run() -> int:
+        try:
+            _prepare_node(directory, settings, cluster_secret, terminal)
+        except CommandError as error:
+            for line in error.lines:
+                terminal.report_problem(line)
+            return error.code
+        return OK
+
+    code = in_child_process(run)
+    if code is None:
+        terminal.say_if_open("stopped before the node had started")
+        return OK
+    return code or None
+
+
+def _prepare_node(directory: ClusterDirectory, settings: PeerSettings, cluster_secret: str, terminal: Terminal) -> None:
+    try:
+        check_directory(directory.root, Fs())
+        prepare_node(directory, settings, cluster_secret, terminal.say_if_open)
+    except ConfigError as error:
+        raise CommandError(*map(str, error.problems)) from None
+    except (InitError, DomainError) as error:
+        raise CommandError(str(error)) from None
+    except OSError as error:
+        raise CommandError(f"{error.filename}: {error.strerror}") from None
+
+
+def _settings(arguments: argparse.Namespace, plan: InitPlan, drives: tuple[Path, ...]) -> PeerSettings:
+    try:
+        peers = parse_peers(arguments.peers)
+        host = parse_peer(arguments.peer_name) if arguments.peer_name else ""
+    except PeerListError as error:
+        raise CommandError(f"--peers: {error}", code=USAGE) from None
+    if host and host not in peers:
+        raise CommandError(f"--peer-name {host}: expected one of --peers ({', '.join(peers)})", code=USAGE)
+    if plan.base_port not in _NODE_PORTS:
+        raise CommandError(f"--node-port {plan.base_port}: expected {_NODE_PORTS[0]} to {_NODE_PORTS[-1]}", code=USAGE)
+    return PeerSettings(peers, host, plan, drives)
+
+
+def _cluster_secret(terminal: Terminal) -> str:
+    text = (secret(terminal.environ, SECRET_VARIABLE) or "").strip("\ufeff \t\r\n")
+    if not text:
+        raise CommandError(
+            f"--peers requires {SECRET_VARIABLE} or {SECRET_VARIABLE}_FILE, with the same secret on every node; "
+            f"{_CREATE_SECRET}"
+        )
+    if len(text) < SECRET_CHARACTERS_MIN:
+        raise CommandError(
+            f"{SECRET_VARIABLE} has {len(text)} characters, but needs at least {SECRET_CHARACTERS_MIN}; "
+            f"{_CREATE_SECRET}"
+        )
+    return text

@@ -1,0 +1,13 @@
+"""Formation of a cluster from a list of peers and a shared secret, for `objstore up DIR --peers`.
+
+    peer_list    the list, and this machine's entry in it
+    secret       the key that is derived from the secret, and the proofs made with it
+    greeting     the messages between peers, and their client
+    endpoint     the server of these messages
+    decision     what a node without a cluster does next, given the states of its peers
+    newcomer     the actions of such a node: joining the cluster, or resuming as its coordinator
+    founding     the creation of the cluster by the first peer
+    returning    the check of a node that already belongs to a cluster
+
+node/formation.py runs these steps before the servers start. Decision 33 in doc/decisions/ gives the reasons.
+"""
