@@ -85,13 +85,14 @@ def in_child_process(run: Callable[[], int]) -> int | None:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
-def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: str, say: Callable[[str], None]) -> None:
-    """Returns when the directory belongs to a cluster and the node's name resolves to this machine.
+def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: str, say: Callable[[str], None]) -> bool:
+    """Waits until the directory belongs to a cluster and the node's name resolves to this machine, and returns whether
+    this call has founded the cluster.
 
     Raises InitError, DomainError, ConfigError or OSError for problems that waiting cannot solve.
     """
-    key, fs = PeerKey.derive(secret), Fs()
-    if directory.exists:
+    key, fs, is_new = PeerKey.derive(secret), Fs(), not directory.exists
+    if not is_new:
         host = connect(directory).me.ip
         _wait_for(lambda: _own_host(settings.peers, host), say)
         for warning in check_returning(directory, settings.peers, key):
@@ -104,6 +105,8 @@ def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: st
         say(_enter_cluster(directory, NewcomerPlan(host, settings.peers, key, cluster, drives), fs, say))
     newcomer.discard_provisional_identity(directory, fs)
     store_key(directory.etc, key, fs)
+    client = connect(directory)
+    return is_new and client.is_coordinator and client.members.term == 1
 
 
 def _own_host(peers: tuple[str, ...], host: str) -> str:

@@ -200,6 +200,11 @@ def make(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
         raise CommandError(str(error)) from None
 
 
+def plan_of_node(arguments: argparse.Namespace) -> InitPlan:
+    """Returns the options of a node that has peers. The plan's `ip` is "" unless --bind was given."""
+    return _plan(arguments, arguments.bind)
+
+
 def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
     """Returns the arguments with the defaults that --port 0, --drives and --dev imply for other options."""
     implied: dict[str, object] = {} if arguments.port else {"node_port": 0}

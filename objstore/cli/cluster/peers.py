@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Sequence
 from pathlib import Path
 
+from objstore.cli.cluster import init, owner_key
 from objstore.cli.environment import secret
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import DEVICE, ClusterDirectory
@@ -40,18 +40,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def prepare(
-    directory: ClusterDirectory,
-    arguments: argparse.Namespace,
-    plan: InitPlan,
-    drives: Sequence[Path],
-    terminal: Terminal,
-) -> int | None:
+def prepare(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> int | None:
     """Waits until the node belongs to a cluster. Raises CommandError.
 
     Returns None if the node can start, and otherwise the exit code of the command.
     """
-    settings = _settings(arguments, plan, tuple(drives) or (directory.root / "drives" / DEVICE,))
+    drives = tuple(arguments.drives or [directory.root / "drives" / DEVICE])
+    settings = _settings(arguments, init.plan_of_node(arguments), drives)
     cluster_secret = _cluster_secret(terminal)
     if directory.exists and not directory.members_file.exists():
         raise CommandError(
@@ -80,7 +75,9 @@ def prepare(
 def _prepare_node(directory: ClusterDirectory, settings: PeerSettings, cluster_secret: str, terminal: Terminal) -> None:
     try:
         check_directory(directory.root, Fs())
-        prepare_node(directory, settings, cluster_secret, terminal.say_if_open)
+        if prepare_node(directory, settings, cluster_secret, terminal.say_if_open):
+            # The other nodes receive the owner from this one, whose agent has not started yet.
+            owner_key.store(directory, owner_key.chosen_pair(terminal.environ), terminal.environ, needs_owner=True)
     except ConfigError as error:
         raise CommandError(*map(str, error.problems)) from None
     except (InitError, DomainError) as error:
@@ -95,6 +92,8 @@ def _settings(arguments: argparse.Namespace, plan: InitPlan, drives: tuple[Path,
         host = parse_peer(arguments.peer_name) if arguments.peer_name else ""
     except PeerListError as error:
         raise CommandError(f"--peers: {error}", code=USAGE) from None
+    if arguments.dev or "nodes" in arguments.given:
+        raise CommandError("--peers makes this machine one node, and excludes --dev and --nodes", code=USAGE)
     if host and host not in peers:
         raise CommandError(f"--peer-name {host}: expected one of --peers ({', '.join(peers)})", code=USAGE)
     if plan.base_port not in _NODE_PORTS:

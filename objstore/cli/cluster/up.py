@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init, initial_buckets, owner_key
+from objstore.cli.cluster import init, initial_buckets, owner_key, peers
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.initial_buckets import BucketCreation, InitialBucket
@@ -67,11 +67,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="create these buckets if they are missing; anyone may read and list a public one",
     )
     init.add_plan_arguments(parser)
+    peers.add_arguments(parser)
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     directory = directory_or_default(arguments, terminal.environ)
     pair = owner_key.chosen_pair(terminal.environ)
+    if arguments.peers and (code := peers.prepare(directory, arguments, terminal)) is not None:
+        return code
     if not directory.exists:
         init.make(directory, arguments)
         owner_key.store(directory, pair, terminal.environ, needs_owner=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -53,6 +54,9 @@ def write(directory: Path, name: str, kind: str, plan: RingPlan, nodes: Sequence
         for device in node.devices:
             weight = node.weights.get(device, WEIGHT)
             builder.add_device(NewDevice(node.zone, node.ip, node.port(kind), device, weight, region=1))
+    if len(nodes) > 1:
+        # Replicas stay on different nodes even if the nodes differ in size.
+        builder.set_overload(math.ceil(builder.plan().required_overload * 1000 - 1e-6) / 1000)
     builder.rebalance(now_s=int(time.time()), seed=name)
     # No data has moved yet, so the first change need not wait.
     builder.pretend_min_part_hours_passed()

@@ -82,7 +82,7 @@ def ring_files(pod):
 
 
 def users(pod):
-    return read_ini(pod.directory.proxy_conf).pairs("filter:tempauth")
+    return {key: entry.value for key, entry in read_ini(pod.directory.proxy_conf).entries("filter:tempauth").items()}
 
 
 def drive(pod):
