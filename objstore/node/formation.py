@@ -40,6 +40,8 @@ T = TypeVar("T")
 _RETRY_S = 1.0
 _REPEAT_S = 30.0
 """The interval at which an unchanged reason for waiting is printed again."""
+_PROXY_SECTION = "[app:proxy-server]\nuse = egg:objstore#proxy\n"
+_ERROR_LIMITING = "# Use a node again soon after it has started.\nerror_suppression_interval = 5\n"
 _STOP_SIGNALS = {signal.SIGTERM, signal.SIGINT}
 _log = logging.getLogger("objstore.agent")
 
@@ -103,6 +105,7 @@ def prepare_node(directory: ClusterDirectory, settings: PeerSettings, secret: st
         cluster = replace(settings.cluster, ip=settings.cluster.ip or host)
         check_plan(cluster)
         say(_enter_cluster(directory, NewcomerPlan(host, settings.peers, key, cluster, drives), fs, say))
+        _shorten_error_limiting(directory, fs)
     newcomer.discard_provisional_identity(directory, fs)
     store_key(directory.etc, key, fs)
     client = connect(directory)
@@ -129,6 +132,12 @@ def _enter_cluster(directory: ClusterDirectory, plan: NewcomerPlan, fs: Fs, say:
     tls = server_context(str(folder / CERTIFICATE_FILE), str(folder / KEY_FILE))
     green.spawn(Server(sock, app, limits=LIMITS, logger=_log, tls=tls).serve)
     return green.ThreadPool(1).run(lambda: _wait_for(node.attempt, say))
+
+
+def _shorten_error_limiting(directory: ClusterDirectory, fs: Fs) -> None:
+    """Edits the proxy's new file. By default, the proxy would skip the peers that start after it for a minute."""
+    text = directory.proxy_conf.read_text(encoding="utf-8").replace(_PROXY_SECTION, _PROXY_SECTION + _ERROR_LIMITING)
+    fs.replace_file(str(directory.proxy_conf), text.encode(), 0o600)
 
 
 def _wait_for(attempt: Callable[[], T], say: Callable[[str], None]) -> T:

@@ -142,6 +142,9 @@ def test_nodes_form_one_cluster_in_any_order_and_with_restarts(release):
     assert all({node.device.ip for node in ring.primaries(part)} == hosts for part in range(ring.partition_count))
 
     release.store(b, "first")
+    for pod in a, b, c:
+        assert pod.setting("app:proxy-server", "error_suppression_interval") == "5"
+        until(lambda: pod.raw_request("GET", "/health/ready")[0] == 200, "the pod is ready", 120, 0.5)  # noqa: B023
     release.check(a, b, c)
     assert users(a) == users(b) == users(c)
     assert c.execute("user", "add", c.directory.root, "team:ann")[0] == 0
