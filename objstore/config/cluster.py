@@ -12,15 +12,19 @@ from pathlib import Path
 
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import IniFile, read_ini
+from objstore.config.server import networks
 from objstore.config.settings import Settings, boolean, choice, names, number, setting, text
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import FILE_ENGINE, LEGACY_INDEX, LEGACY_NAME, MEMORY_ENGINE, Policies, Policy
+from objstore.core.traffic import HostNetwork, TrafficMode
 
 FILE_NAME = "swift.conf"
 HASH_SECTION = "swift-hash"
 LIMITS_SECTION = "swift-constraints"
 OWN_SECTION = "objstore"
+TRAFFIC_KEY = "cluster_traffic"
+EXEMPT_KEY = "unauthenticated_hosts"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
 _POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
 _ENGINES = {
@@ -42,6 +46,8 @@ class Cluster:
     policies: Policies
     limits: Limits
     is_strong: bool = False
+    traffic: TrafficMode = TrafficMode.OPEN
+    unauthenticated_hosts: tuple[HostNetwork, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -53,6 +59,19 @@ class OwnSettings(Settings):
         choice("available", "strong"),
         "With strong, a read sees every acknowledged write, and reads and writes need a majority of a partition's "
         "primaries.",
+    )
+    cluster_traffic: str = setting(
+        "open",
+        choice(*(mode.value for mode in TrafficMode)),
+        "With authenticated, both sides of a connection to a storage server prove the key in cluster.key, and with "
+        "encrypted they also use TLS. With open, servers admit callers by address. optional works with each of "
+        "the others, and is the step between them. Change it with `objstore traffic`.",
+    )
+    unauthenticated_hosts: tuple[HostNetwork, ...] = setting(
+        "",
+        networks,
+        "The addresses or networks of hosts that cannot prove the cluster key, such as Swift's nodes and proxies. "
+        "They are admitted by address, and traffic with them is not encrypted.",
     )
 
 
@@ -130,7 +149,8 @@ def load_cluster(swift_dir: Path) -> Cluster:
     problems += with_location(invalid, str(path), OWN_SECTION)
     if problems or secrets is None or policies is None:
         raise ConfigError(problems)
-    return Cluster(swift_dir, secrets, policies, limits.limits(), own.consistency == "strong")
+    is_strong, traffic = own.consistency == "strong", TrafficMode(own.cluster_traffic)
+    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, traffic, own.unauthenticated_hosts)
 
 
 def _pairs(ini: IniFile, section: str) -> dict[str, str]:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from objstore.cluster.local.drive_data import foreign_file
 from objstore.cluster.local.servers import ServerFile
+from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError
 from objstore.http.client.peer_identity import ClusterIdentity, calling_as
@@ -16,6 +17,7 @@ from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.places import LivePlaces
 from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.disk.fs import Fs
+from objstore.wire.identity import cluster_id
 
 
 def places_of(server: ServerFile) -> LivePlaces:
@@ -27,7 +29,7 @@ def drive_guard(server: ServerFile, cluster: Cluster, fs: Fs | None = None) -> D
     """Returns the guard of a storage server's drives. It writes labels through `fs`, and only reads if `fs` is None."""
     return DriveGuard(
         server.devices,
-        identity_of(cluster).cluster,
+        cluster_id(cluster.secrets),
         places_of(server),
         foreign_file=partial(foreign_file, secrets=cluster.secrets),
         fs=fs,
@@ -60,7 +62,8 @@ def drive_problem(guards: Iterable[DriveGuard], name: str) -> str:
 
 
 def identity_of(cluster: Cluster) -> ClusterIdentity:
-    return ClusterIdentity.of(cluster.secrets, cluster.swift_dir)
+    """Raises ConfigError if the cluster's traffic needs a key that cannot be read."""
+    return ClusterIdentity.of(cluster.secrets, cluster.swift_dir, LiveTraffic(cluster.swift_dir).open())
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from typing import Protocol
 
 from objstore.http.body import BodySink
 from objstore.http.client.errors import BadResponse, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.handshake import CallerHandshake
 from objstore.http.client.peer_identity import PeerVerifier
 from objstore.http.protocol.framing import (
     BodyDecoder,
@@ -36,6 +37,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.transport.body_reader import BodyReader
 from objstore.http.transport.pipes import PIPE_BYTES, pipe
 from objstore.http.transport.stream import PeerStream
+from objstore.http.transport.tls import TlsStream
 from objstore.runtime.concurrency.watch import Watch, wait_any_readable
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.wire.identity import REFUSED
@@ -84,6 +86,7 @@ class PeerConnection:
         "_is_closed",
         "_identity",
         "_is_identified",
+        "_handshake",
     )
 
     def __init__(
@@ -113,11 +116,36 @@ class PeerConnection:
         self._is_closed = False
         self._identity = peer
         self._is_identified = True
+        self._handshake: CallerHandshake | None = None
 
     def identify(self) -> None:
         """Checks the server behind a new connection, now or when it first responds. Raises WrongServer."""
         if self._identity is not None:
             self._is_identified = self._identity.check_before_request()
+
+    def authenticate(self, handshake: CallerHandshake | None) -> None:
+        """Makes a new connection prove the cluster key before its first request.
+
+        Sending that request or reading its response head may then raise AuthenticationFailed.
+        """
+        self._handshake = handshake
+
+    def _is_authenticated(self) -> bool:
+        """Advances the handshake, and returns whether it has finished."""
+        if self._handshake is not None:
+            self._stream.watch.is_readable = False
+            try:
+                self._adopt(self._handshake.advance())
+            except OSError as error:
+                raise self._broken(error) from None
+            except TimedOut:
+                raise PeerTimedOut(f"{self._peer}: accepted no data after the handshake") from None
+            self._is_drained = True
+        return self._handshake is None
+
+    def _adopt(self, stream: PeerStream | None) -> None:
+        if stream is not None:
+            self._stream, self._handshake = stream, None
 
     # Sending
 
@@ -148,6 +176,8 @@ class PeerConnection:
 
     def try_send(self, data: bytes | bytearray | memoryview) -> int:
         """Sends without waiting, and returns how many bytes the kernel accepted. That is 0 if its buffer is full."""
+        if not self._is_authenticated():
+            return 0
         try:
             sent = self._stream.try_send(data)
         except OSError as error:
@@ -157,6 +187,8 @@ class PeerConnection:
 
     def try_send_pieces(self, pieces: Sequence[bytes | memoryview]) -> int:
         """Works like try_send() on a sequence of at most PIECES_AT_MOST pieces."""
+        if not self._is_authenticated():
+            return 0
         try:
             sent = self._stream.try_send_pieces(pieces)
         except OSError as error:
@@ -175,7 +207,10 @@ class PeerConnection:
 
     def _send(self, data: bytes | bytearray | memoryview, timeout_s: float) -> None:
         try:
-            self._stream.send(data, timeout_s)
+            if self._handshake is None:
+                self._stream.send(data, timeout_s)
+            else:
+                self._adopt(self._handshake.send(data, timeout_s))
         except OSError as error:
             raise self._broken(error) from None
         except TimedOut:
@@ -209,7 +244,9 @@ class PeerConnection:
 
     def try_read_head(self) -> ResponseHead | None:
         """Returns the next final or interim head if it has arrived. It waits only for a probe that identify()
-        postponed."""
+        postponed, or to send a request that a handshake held back."""
+        if self._handshake is not None and not self._is_authenticated():
+            return None
         while True:
             data: bytes | None = self._held
             if data:
@@ -220,8 +257,8 @@ class PeerConnection:
                     data = self._stream.try_recv(_RECEIVE_BYTES)
                 except OSError as error:
                     raise self._broken(error) from None
-                # A short read emptied the socket.
-                self._is_drained = data is None or len(data) < _RECEIVE_BYTES
+                # A short read emptied the socket, unless TLS has returned only the first of several records.
+                self._is_drained = data is None or (len(data) < _RECEIVE_BYTES and type(self._stream) is not TlsStream)
                 if data is None:
                     return None
                 if not data:
@@ -333,14 +370,14 @@ class PeerConnection:
         return view
 
     def transfer(self, sink: BodySink, count: int, timeout_s: float) -> None:
-        """Forwards the next count bytes of the body to a sink, by splice wherever the framing allows.
+        """Forwards the next count bytes of the body to a sink, by splice unless framing or TLS prevents it.
 
         Raises the sink's errors, PeerTimedOut, or PeerBroken if the body ends too early.
         """
         reader = self._reader
         assert reader is not None, "read_head() first"
         while count:
-            if not reader.raw:
+            if not reader.raw or isinstance(self._stream, TlsStream):
                 data = self.read_some(min(count, _RECEIVE_BYTES), timeout_s)
                 if not data:
                     raise PeerBroken(f"{self._peer}: the body ends {count} bytes early")

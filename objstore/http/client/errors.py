@@ -19,6 +19,10 @@ class WrongServer(ConnectFailed):
     """The server at the address belongs to another cluster or location, so the intended one was not reached."""
 
 
+class AuthenticationFailed(ConnectFailed):
+    """The server did not prove the cluster key or refused the caller's proof. It has not received the request."""
+
+
 class PeerTimedOut(PeerError):
     """The peer missed a deadline during an exchange."""
 

@@ -19,13 +19,14 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
 from objstore.core.hashing import HashSecrets
 from objstore.http.client.errors import PeerError, WrongServer
 from objstore.http.status import HTTPStatus
+from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.net.listen import Address, format_address
 from objstore.wire.consistency.times import CONSISTENCY
 from objstore.wire.identity import CLUSTER, REFUSED, cluster_id, target_header
@@ -58,14 +59,19 @@ Send = Callable[[str, str], ProbeResponse]
 
 @dataclass(frozen=True, slots=True)
 class ClusterIdentity:
-    """The cluster of this process. swift_dir: the directory of its swift.conf and rings."""
+    """The cluster of this process.
+
+    swift_dir: The directory of its swift.conf and rings.
+    traffic: The rules by which connections prove the cluster key, or None if they never do.
+    """
 
     cluster: str
     swift_dir: Path
+    traffic: TrafficSource | None = field(default=None, compare=False)
 
     @classmethod
-    def of(cls, secrets: HashSecrets, swift_dir: Path) -> ClusterIdentity:
-        return cls(cluster_id(secrets), swift_dir)
+    def of(cls, secrets: HashSecrets, swift_dir: Path, traffic: TrafficSource | None = None) -> ClusterIdentity:
+        return cls(cluster_id(secrets), swift_dir, traffic)
 
     def header(self, address: Address) -> tuple[str, str]:
         return target_header(self.cluster, format_address(address))

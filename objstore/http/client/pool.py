@@ -10,10 +10,12 @@ from typing import ClassVar
 
 from objstore.http.client.connecting import connected
 from objstore.http.client.connection import Address, PeerConnection
+from objstore.http.client.handshake import PeerAuthenticator
 from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity
 from objstore.http.client.times_line import TimesCall, TimesLines
 from objstore.http.status import HTTPStatus
-from objstore.http.transport.stream import PeerStream
+from objstore.http.transport.stream import PeerStream, PlainStream
+from objstore.http.transport.traffic import TrafficSource
 from objstore.runtime.green import monotonic
 from objstore.runtime.net.listen import format_address
 
@@ -28,13 +30,20 @@ class ConnectionPool:
 
     _all: ClassVar[weakref.WeakSet[ConnectionPool]] = weakref.WeakSet()
 
-    def __init__(self, idle_per_address: int = 32, idle_s: float = 45.0, dial: Dial | None = None) -> None:
+    def __init__(
+        self,
+        idle_per_address: int = 32,
+        idle_s: float = 45.0,
+        dial: Dial | None = None,
+        traffic: TrafficSource | None = None,
+    ) -> None:
         """Creates an empty pool.
 
         idle_s: Shorter than the servers' keep-alive timeout, so that the pool closes first, and longer than the
         interval between two passes of a replicator.
         dial: Replaces plain TCP, for services outside the cluster (http/client/dial.py). A pool without it takes the
         current cluster identity (http/client/peer_identity.py).
+        traffic: The rules by which connections prove the cluster key. The default is those of that identity.
         """
         self._all.add(self)
         self._dial = dial
@@ -42,6 +51,9 @@ class ConnectionPool:
         self._idle_s = idle_s
         self._idle: dict[Address, deque[_Parked]] = {}
         self._identity = current_identity() if dial is None else None
+        if traffic is None and self._identity is not None:
+            traffic = self._identity.traffic
+        self._authenticator = None if traffic is None else PeerAuthenticator(traffic)
         self._peers: dict[Address, PeerVerifier] = {}
         self._times = TimesLines(self.connect_new)
 
@@ -61,6 +73,8 @@ class ConnectionPool:
         connection = PeerConnection(self, (host, port), stream, is_reused=False, peer=self._peer((host, port)))
         try:
             connection.identify()
+            if self._authenticator is not None and isinstance(stream, PlainStream):
+                connection.authenticate(self._authenticator.handshake((host, port), stream))
         except BaseException:
             connection.close()
             raise
@@ -81,6 +95,8 @@ class ConnectionPool:
             connection.send_request(method, path, headers, timeout_s=timeout_s)
             head = connection.read_head(timeout_s)
             body = connection.read_all(_PROBE_BYTES_MAX, timeout_s) if head.status >= HTTPStatus.OK else b""
+            if self._authenticator is not None and method == "OPTIONS" and head.status == HTTPStatus.OK:
+                self._authenticator.note_options(address, head.headers)
             return ProbeResponse(head.status, head.headers, body)
         finally:
             connection.close()

@@ -16,6 +16,7 @@ from objstore.http.protocol.lines import LineError, LineResponder
 from objstore.http.protocol.proxy_line import LINE_BYTES, client_address
 from objstore.http.server.exchange import ExchangeOwner, ServerExchange, http_date
 from objstore.http.server.gateways import TrustedGateways
+from objstore.http.server.handshake import ConnectionGate, GateVerdict
 from objstore.http.server.input import RequestInput
 from objstore.http.server.limits import ServerLimits
 from objstore.http.server.minimum_rate import MinimumRateBody
@@ -68,6 +69,7 @@ class ServerConnection:
         "_ends_at",
         "_client",
         "_proxied",
+        "_gate",
         "_head_deadline",
         "_is_late",
         "_is_drained",
@@ -77,12 +79,18 @@ class ServerConnection:
     )
 
     def __init__(
-        self, server: ConnectionOwner, stream: Stream, client: tuple[str, str], proxied: PlainStream | None = None
+        self,
+        server: ConnectionOwner,
+        stream: Stream,
+        client: tuple[str, str],
+        proxied: PlainStream | None = None,
+        gate: ConnectionGate | None = None,
     ) -> None:
         """Takes over an accepted connection.
 
         client: The client's address and port.
         proxied: The plain socket, if the server requires a PROXY line as its first bytes.
+        gate: Decides on each request to a storage server.
         """
         self._server = server
         self._stream = stream
@@ -94,6 +102,7 @@ class ServerConnection:
         self._ends_at = 0.0
         self._client = client
         self._proxied = proxied
+        self._gate = gate
         self._head_deadline = monotonic() + server.limits.head_timeout_s
         self._is_late = False
         self._is_drained = False
@@ -126,6 +135,8 @@ class ServerConnection:
 
         This is false for a new connection, whose first request is on its way.
         """
+        if self._gate is not None and self._gate.awaits_proof:
+            return False
         if not self._has_responded or not self._scanner.is_empty or self._unread_bytes or self._is_lingering:
             return False
         try:
@@ -172,12 +183,45 @@ class ServerConnection:
             if self._lines is not None:
                 if not self._serve_lines(self._lines):
                     return
-            elif (head := self._next_head()) is None or not self._exchange(head):
+            elif (head := self._next_admitted_head()) is None or not self._exchange(head):
                 return
             self._has_responded = True
             if count % _EXCHANGES_PER_YIELD == 0:
                 # A client that pipelines, or always has its next request ready, must not starve the others.
                 green.sleep(0)
+
+    def _next_admitted_head(self) -> RequestHead | None:
+        """Works like _next_head(), but performs the handshake and refuses the requests that the gate does not admit."""
+        gate = self._gate
+        if gate is None:
+            return self._next_head()
+        while not gate.awaits_proof or self._read_proof(gate):
+            head = self._next_head()
+            if head is None:
+                break
+            verdict = gate.examine(head)
+            if verdict is GateVerdict.SERVE:
+                return head
+            if verdict is GateVerdict.CLOSE or (verdict is GateVerdict.CHALLENGE and self._held):
+                break
+            try:
+                self._stream.send(gate.response, self._server.limits.linger_s)
+            except TimedOut:
+                break
+            if verdict is GateVerdict.REFUSE:
+                self._linger()
+                break
+        return None
+
+    def _read_proof(self, gate: ConnectionGate) -> bool:
+        """Returns whether the caller has proved the cluster key. The deadline of its hello still applies."""
+        stream = None if self._is_late else gate.read_proof()
+        if stream is None:
+            if not self._is_late:
+                self.park()
+            return False
+        self._stream, self._is_drained, self._may_drain = stream, False, isinstance(stream, PlainStream)
+        return True
 
     def _next_head(self) -> RequestHead | None:
         """Returns the next head, or None if the connection has been parked or closed."""
@@ -233,7 +277,7 @@ class ServerConnection:
             self._head_deadline = monotonic() + limits.keepalive_timeout_s
             self._park_or_end()
             return False
-        if not data:
+        if not data or (self._gate is not None and not self._gate.is_still_admitted()):
             self.close()
             return False
         self._is_drained = len(data) < _RECEIVE_BYTES and self._may_drain

@@ -18,6 +18,7 @@ from typing import Any
 
 from objstore.http.server.connection import ServerConnection
 from objstore.http.server.gateways import TrustedGateways
+from objstore.http.server.handshake import ConnectionAdmission, ConnectionGate
 from objstore.http.server.limits import ServerLimits
 from objstore.http.transport.stream import PlainStream, prepare
 from objstore.http.transport.tls import TlsStream
@@ -55,6 +56,7 @@ class Server:
         gateways: TrustedGateways | None = None,
         admits: Callable[[str], bool] | None = None,
         note: Recorder | None = None,
+        admission: ConnectionAdmission | None = None,
     ) -> None:
         """Prepares the server. It accepts no connection before serve() is called.
 
@@ -64,6 +66,7 @@ class Server:
         gateways: The peers that may name the client. If it is None, forwarding headers are ignored.
         admits: Returns whether a peer with this address may connect. If it is None, all may.
         note: Receives the statistics of every exchange.
+        admission: The rules of a storage server for proofs of the cluster key. They take the place of `admits`.
         """
         self.app = app
         self.limits = limits or ServerLimits()
@@ -77,7 +80,8 @@ class Server:
         self.environ = _shared_environ(sock.getsockname(), "http" if tls is None else "https")
         self._tls = tls
         self._requires_proxy_line = requires_proxy_line
-        self._admits = admits
+        self._admission = admission
+        self._admits = admits if admission is None else admission.may_connect
         self._connections: set[ServerConnection] = set()
         self._peak = 0
         self._workers: list[Any] = []
@@ -172,7 +176,8 @@ class Server:
         client = (address[0], str(address[1])) if isinstance(address, tuple) else ("", "")
         plain = PlainStream(connected)
         stream = plain if self._tls is None else TlsStream(plain, self._tls)
-        return ServerConnection(self, stream, client, plain if self._requires_proxy_line else None)
+        gate = None if self._admission is None else ConnectionGate(self._admission, plain, client[0])
+        return ServerConnection(self, stream, client, plain if self._requires_proxy_line else None, gate)
 
     def _evict_oldest(self) -> bool:
         for connection in self.parked:

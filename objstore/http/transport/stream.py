@@ -16,6 +16,7 @@ from typing import Protocol
 
 from objstore.runtime.concurrency.watch import Watch
 from objstore.runtime.green import TimedOut, monotonic
+from objstore.runtime.net.listen import format_address
 
 __all__ = ["RequestStream", "PeerStream", "PlainStream", "Stream", "prepare"]
 
@@ -108,6 +109,11 @@ class PlainStream:
     def error_code(self) -> int:
         """Returns the socket's pending errno, or 0 if there is none."""
         return int(self._socket.getsockopt(_socket.SOL_SOCKET, _socket.SO_ERROR))
+
+    def local_address(self) -> str:
+        """Returns host:port of this end of a TCP connection."""
+        host, port = self._socket.getsockname()[:2]
+        return format_address((host.removeprefix("::ffff:"), port))
 
     def try_recv(self, size: int) -> bytes | None:
         try:

@@ -34,7 +34,7 @@ def server_context(cert_file: str, key_file: str | None) -> ssl.SSLContext:
 class TlsStream:
     """A PeerStream over TLS. SSLError is an OSError, so callers see a TLS failure as a broken connection."""
 
-    __slots__ = ("fd", "watch", "_plain", "_received", "_produced", "_session", "_unsent", "_is_client")
+    __slots__ = ("fd", "watch", "_plain", "_received", "_produced", "_session", "_unsent", "_unreported", "_is_client")
 
     def __init__(self, plain: PlainStream, context: ssl.SSLContext, server_name: str | None = None) -> None:
         """server_name is the DNS name or IP address of the server for a client's stream, and None for a server's."""
@@ -48,14 +48,20 @@ class TlsStream:
             self._received, self._produced, server_side=not self._is_client, server_hostname=server_name
         )
         self._unsent: bytes | memoryview = b""
+        self._unreported = 0
 
     def perform_handshake(self, deadline: float) -> None:
         """Performs the client's handshake, so that no request is sent before the server has been verified.
 
         The deadline is in monotonic seconds. Raises OSError, including ssl.SSLError, or TimedOut.
         """
-        is_done = False
-        while not is_done:
+        while not self.try_handshake(deadline):
+            self.watch.wait_readable(deadline)
+
+    def try_handshake(self, deadline: float) -> bool:
+        """Works like perform_handshake(), but returns False instead of waiting for the server."""
+        while True:
+            is_done = False
             try:
                 self._session.do_handshake()
                 is_done = True
@@ -67,15 +73,14 @@ class TlsStream:
                 raise
             while not self._flush():
                 self.watch.wait_writable(deadline)
-            if not is_done:
-                self._receive_of_handshake(deadline)
-
-    def _receive_of_handshake(self, deadline: float) -> None:
-        while (data := self._plain.try_recv(_CIPHERTEXT_BYTES)) is None:
-            self.watch.wait_readable(deadline)
-        if not data:
-            raise ConnectionResetError("closed during the TLS handshake")
-        self._received.write(data)
+            if is_done:
+                return True
+            data = self._plain.try_recv(_CIPHERTEXT_BYTES)
+            if data is None:
+                return False
+            if not data:
+                raise ConnectionResetError("closed during the TLS handshake")
+            self._received.write(data)
 
     def try_recv(self, size: int) -> bytes | None:
         buffer = bytearray(size)
@@ -119,7 +124,14 @@ class TlsStream:
         return taken
 
     def try_send_pieces(self, pieces: Sequence[bytes | memoryview]) -> int:
-        return self.try_send(pieces[0]) if pieces else 0
+        """Reports bytes as sent only when the kernel has all of their ciphertext, so that the caller keeps waiting for
+        the socket until then. After a result of 0, the next call must begin with the same bytes."""
+        if not self._unreported:
+            self._unreported = self.try_send(next((piece for piece in pieces if piece), b""))
+        if not self._flush():
+            return 0
+        sent, self._unreported = self._unreported, 0
+        return sent
 
     def is_silent(self) -> bool:
         # Session tickets arrive between responses, and would look like data below TLS.

@@ -1,0 +1,60 @@
+"""The rules for connections to storage servers: which must prove the cluster key, and which are encrypted.
+
+Two nodes work together if their modes are equal or one of them is OPTIONAL, and also if both require the key. A cluster
+therefore changes its mode without downtime by passing through OPTIONAL. See doc/decisions/0031-cluster-traffic.md.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+HostNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
+
+
+class TrafficMode(StrEnum):
+    OPEN = "open"
+    """Callers prove nothing, and servers admit them by address."""
+    OPTIONAL = "optional"
+    """Callers prove the key to the servers that support it. Servers admit a caller by its proof or by its address."""
+    AUTHENTICATED = "authenticated"
+    """Both sides of a connection must prove the key."""
+    ENCRYPTED = "encrypted"
+    """Both sides must prove the key, and the connection uses TLS."""
+
+    @property
+    def requires_key(self) -> bool:
+        return self in (TrafficMode.AUTHENTICATED, TrafficMode.ENCRYPTED)
+
+
+@dataclass(frozen=True, slots=True)
+class TrafficPolicy:
+    """The rules of one node at one moment.
+
+    keys: The cluster keys that the node accepts, newest first. There are two during a rotation.
+    exempt: The hosts that need not prove the key in any mode, such as Swift's nodes.
+    """
+
+    mode: TrafficMode = TrafficMode.OPEN
+    keys: tuple[bytes, ...] = field(default=(), repr=False)
+    exempt: tuple[HostNetwork, ...] = ()
+
+    @property
+    def encrypts(self) -> bool:
+        return self.mode is TrafficMode.ENCRYPTED
+
+    def is_exempt(self, host: str) -> bool:
+        """Returns whether an IP address is among the exempt hosts. A host name never is."""
+        if not self.exempt:
+            return False
+        try:
+            address = ipaddress.ip_address(host.partition("%")[0])
+        except ValueError:
+            return False
+        plain = getattr(address, "ipv4_mapped", None) or address
+        return any(plain in network for network in self.exempt)
+
+    def requires_proof(self, host: str) -> bool:
+        """Returns whether the other side of a connection with this host must prove the key."""
+        return self.mode.requires_key and not self.is_exempt(host)

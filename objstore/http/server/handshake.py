@@ -1,0 +1,178 @@
+"""The server's side of the handshake (wire/handshake.py), and the admission of each request to a storage server.
+
+A connection is admitted by its proof of the cluster key, from any address. Without a proof, the traffic policy decides
+whether its address suffices. The policy is checked again before each request, so a connection does not outlive the key
+or the mode under which it was admitted. Such a connection is closed without a response, which makes a current caller
+repeat the request on a new one.
+"""
+
+from __future__ import annotations
+
+import hmac
+import logging
+import math
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from objstore.core.http.headers import environ_key
+from objstore.core.traffic import TrafficMode, TrafficPolicy
+from objstore.http.protocol.head import RequestHead, head_bytes
+from objstore.http.transport.stream import PlainStream, Stream
+from objstore.http.transport.tls import TlsStream
+from objstore.http.transport.traffic import TrafficSource
+from objstore.runtime.green import monotonic
+from objstore.wire.handshake import HELLO, NONCE_BYTES, PROOF_BYTES, HandshakeAgreement, accept_hello
+from objstore.wire.identity import REFUSED
+
+LOG_EVERY_S = 60.0
+_LOGGED_MAX = 1000
+"""The most addresses that are logged per LOG_EVERY_S. It bounds the memory and the log that a network scan uses."""
+_HELLO = environ_key(HELLO.lower())
+_NO_PROOF = (
+    "this storage server requires proof of the cluster key; send requests through a proxy, or exempt a Swift node "
+    "with: objstore traffic DIR --exempt ADDRESS"
+)
+_OTHER_KEY = "the caller's cluster key differs from this server's; copy cluster.key from a node of the cluster"
+_log = logging.getLogger("objstore.peer_gate")
+
+
+class GateVerdict(Enum):
+    SERVE = auto()
+    CHALLENGE = auto()
+    """The server sends the gate's `response`, and the caller's proof follows."""
+    REFUSE = auto()
+    """The server sends the gate's `response` and closes the connection."""
+    CLOSE = auto()
+
+
+@dataclass(slots=True)
+class ConnectionAdmission:
+    """The rules of one storage server.
+
+    admits_address: Returns whether a caller's address suffices while the policy requires no proof.
+    is_public: Returns whether a request needs no admission at all.
+    is_other_server: Takes the address that a caller dialled and the local address of its connection, and returns
+    whether the caller meant another server. Whoever holds that server's port must not be able to relay a handshake.
+    """
+
+    source: TrafficSource
+    admits_address: Callable[[str], bool] = lambda peer: True
+    is_public: Callable[[RequestHead], bool] = lambda head: False
+    is_other_server: Callable[[str, str], bool] = lambda dialled, local: False
+    _refusals: dict[str, int] = field(default_factory=dict)
+    _period_s: float = -math.inf
+
+    def may_connect(self, peer: str) -> bool:
+        """Returns whether to read from a new connection. Unless the mode is open, any address may bring a proof."""
+        return self.source.current().mode is not TrafficMode.OPEN or self.admits_address(peer)
+
+    def log_refusal(self, peer: str, reason: str) -> None:
+        """Logs the first refusal of an address in each period."""
+        if monotonic() - self._period_s >= LOG_EVERY_S:
+            if unlogged := sum(self._refusals.values()):
+                _log.warning("further connections were refused and not logged count=%d", unlogged)
+            self._period_s, self._refusals = monotonic(), {}
+        if peer in self._refusals or len(self._refusals) >= _LOGGED_MAX:
+            self._refusals[""] = self._refusals.get("", 0) + 1
+            return
+        self._refusals[peer] = 0
+        _log.warning("connection refused: %s address=%s", reason, peer)
+
+
+class ConnectionGate:
+    """The admission of one connection.
+
+    response: The bytes to send after the verdicts CHALLENGE and REFUSE.
+    awaits_proof: Whether the next bytes on the connection are the caller's proof.
+    """
+
+    __slots__ = ("response", "awaits_proof", "_rules", "_plain", "_peer", "_agreement", "_proof", "_admitted_under")
+
+    def __init__(self, rules: ConnectionAdmission, plain: PlainStream, peer: str) -> None:
+        self.response = b""
+        self.awaits_proof = False
+        self._rules = rules
+        self._plain = plain
+        self._peer = peer
+        self._agreement: HandshakeAgreement | None = None
+        self._proof = b""
+        self._admitted_under: TrafficPolicy | None = None
+
+    def examine(self, head: RequestHead) -> GateVerdict:
+        if self._admitted_under is not None:
+            return GateVerdict.SERVE if self.is_still_admitted() else GateVerdict.CLOSE
+        policy, reason = self._rules.source.current(), _NO_PROOF
+        if _HELLO in head.fields and head.method == "OPTIONS" and head.content_length == 0 and policy.keys:
+            if not (reason := self._challenge(head.fields[_HELLO], policy)):
+                return GateVerdict.CHALLENGE
+            self._rules.log_refusal(self._peer, reason)
+        elif self._rules.is_public(head):
+            return GateVerdict.SERVE
+        if self._is_admitted(policy):
+            self._admitted_under = policy
+            return GateVerdict.SERVE
+        if reason is _NO_PROOF:
+            self._rules.log_refusal(self._peer, reason)
+        self.response = _refusal(reason, head.method)
+        return GateVerdict.REFUSE
+
+    def is_still_admitted(self) -> bool:
+        policy = self._rules.source.recent()
+        if policy is not self._admitted_under:
+            if not self._is_admitted(policy):
+                return False
+            self._admitted_under = policy
+        return True
+
+    def read_proof(self) -> Stream | None:
+        """Returns the stream for the requests once the proof has arrived, and None until then.
+
+        Raises OSError if the proof is wrong or the caller has closed the connection.
+        """
+        assert self._agreement is not None, "a challenge was sent"
+        while len(self._proof) < PROOF_BYTES:
+            # No more than the proof is read, because the bytes after it may belong to TLS.
+            data = self._plain.try_recv(PROOF_BYTES - len(self._proof))
+            if data is None:
+                return None
+            if not data:
+                raise ConnectionResetError("closed during the handshake")
+            self._proof += data
+        if not hmac.compare_digest(self._proof, self._agreement.caller_proof()):
+            self._rules.log_refusal(self._peer, "the caller's proof of the cluster key is wrong")
+            raise ConnectionAbortedError("wrong proof")
+        self.awaits_proof = False
+        if not self._agreement.uses_tls:
+            return self._plain
+        return TlsStream(self._plain, self._rules.source.tls_context(self._agreement.key, is_server=True))
+
+    def _challenge(self, hello: str, policy: TrafficPolicy) -> str:
+        """Prepares the response to a hello. Returns the reason if the hello is refused, and "" otherwise."""
+        agreement = accept_hello(hello, policy.keys, os.urandom(NONCE_BYTES), requires_tls=policy.encrypts)
+        if agreement is None:
+            return _OTHER_KEY
+        dialled, local = agreement.hello.address, self._plain.local_address()
+        if self._rules.is_other_server(dialled, local):
+            return f"the connection is meant for {dialled}, but reached {local}"
+        # The first request is served under the policy of the handshake, because a caller does not repeat that request.
+        self._agreement, self._admitted_under, self.awaits_proof = agreement, policy, True
+        self.response = head_bytes("HTTP/1.1 200 OK", [agreement.header(), ("Content-Length", "0")])
+        return ""
+
+    def _is_admitted(self, policy: TrafficPolicy) -> bool:
+        if policy.is_exempt(self._peer):
+            return True
+        agreement = self._agreement
+        if agreement is not None and agreement.key in policy.keys:
+            return agreement.uses_tls or not policy.encrypts
+        return not policy.mode.requires_key and self._rules.admits_address(self._peer)
+
+
+def _refusal(reason: str, method: str) -> bytes:
+    """Returns a 401. Its REFUSED header makes a server of an earlier release use another replica, and log why."""
+    body = f"{reason}\n".encode()
+    headers = [(REFUSED, reason), ("WWW-Authenticate", "Objstore-Cluster-Key"), ("Connection", "close")]
+    headers += [("Content-Type", "text/plain"), ("Content-Length", str(len(body)))]
+    return head_bytes("HTTP/1.1 401 Unauthorized", headers) + (b"" if method == "HEAD" else body)
