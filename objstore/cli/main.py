@@ -30,6 +30,7 @@ COMMANDS = {
     "node": "stop, start, drain or remove a node; issue join tokens",
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
+    "traffic": "show or change the authentication and encryption of the traffic between servers",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",
     "ls": "list containers, or the objects in a container",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.preflight import ring_problems, secret_problems
 from objstore.cluster.local.servers import ServerFile, read_servers
+from objstore.cluster.trust.live_traffic import read_policy
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError
 from objstore.node.assembly import complete_pipeline
@@ -25,6 +26,7 @@ def check_cluster_directory(directory: ClusterDirectory) -> tuple[list[ServerFil
     cluster: Cluster | None = None
     try:
         cluster = load_cluster(directory.etc)
+        read_policy(directory.etc)
     except ConfigError as error:
         lines += map(str, error.problems)
     try:

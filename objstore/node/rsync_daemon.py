@@ -15,6 +15,8 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.peer_allowlist import rsync_allowlist
 from objstore.cluster.local.servers import ServerFile
+from objstore.cluster.trust.live_traffic import read_policy
+from objstore.cluster.trust.rsync_access import ACCESS_FILE, write_access
 from objstore.config.cluster import load_cluster
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import Address, is_free
@@ -43,6 +45,7 @@ def program(directory: ClusterDirectory, servers: Sequence[ServerFile]) -> Progr
         return None
     path = directory.etc / rsyncd.FILE_NAME
     try:
+        write_access(directory.etc, read_policy(directory.etc), Fs())
         write(directory, servers, where, rsync_allowlist(directory.etc, servers).addresses() if is_one_node else ())
     except OSError as error:
         raise CannotStart([f"{path}: cannot be written ({error.strerror})"]) from None
@@ -63,7 +66,10 @@ def write(
         str(directory.etc.resolve() / rsyncd.CHECK_NAME), cluster_id(load_cluster(directory.etc).secrets)
     )
     Fs().replace_file(check.script, rsyncd.CHECK_SCRIPT.encode())
-    text = rsyncd.text(where, rsyncd.modules(servers), lock_file, owner, others, check)
+    access = directory.etc.resolve() / ACCESS_FILE
+    if not access.exists():
+        write_access(directory.etc, read_policy(directory.etc), Fs())
+    text = rsyncd.text(where, rsyncd.modules(servers), lock_file, owner, others, check, str(access))
     Fs().replace_file(str(directory.etc / rsyncd.FILE_NAME), text.encode())
 
 

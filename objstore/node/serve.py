@@ -6,13 +6,12 @@ import logging
 import socket
 import ssl
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 from objstore.cluster.local.identity import drive_paths
-from objstore.cluster.local.peer_allowlist import allowlist_of
 from objstore.cluster.local.servers import RECON_KEY, ServerFile
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -34,6 +33,7 @@ from objstore.middleware.monitoring.node_metrics import NodeMetrics, StorageMetr
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.middleware.monitoring.request_metrics import RequestMetrics
 from objstore.middleware.monitoring.statsd import sender_of
+from objstore.node.admission import admission_of
 from objstore.node.assembly import build
 from objstore.node.identity import server_identity
 from objstore.node.watchdog import spawn_watchdog
@@ -198,7 +198,7 @@ def http_server(
         tls=tls,
         requires_proxy_line=server.settings.require_proxy_protocol,
         gateways=_gateways(server),
-        admits=_admits(server),
+        admission=admission_of(server),
         note=note,
     )
 
@@ -206,13 +206,6 @@ def http_server(
 def _gateways(server: ServerFile) -> TrustedGateways | None:
     networks = server.settings.trusted_gateways
     return TrustedGateways(networks) if networks and server.role in CLIENT_FACING_ROLES else None
-
-
-def _admits(server: ServerFile) -> Callable[[str], bool] | None:
-    """Returns the check of which addresses may connect to a storage server, or None if all may, as for a proxy."""
-    pool = green.ThreadPool(1)
-    gate = allowlist_of(server, later=pool.start)
-    return None if gate is None else gate.open().admits
 
 
 def open_log(server: ServerFile, log_directory: Path | None, role: str = "") -> None:

@@ -95,6 +95,7 @@ def site(request, tmp_path_factory):
         second = Inside(directory / "m2", network, "n2", ports, first)
         try:
             first.init()
+            first.configure_cluster("objstore", "cluster_traffic", "open")
             for kind in KINDS:
                 first.configure("DEFAULT", "admit_hosts", network.address("proxy"), kind=kind)
             first.start()

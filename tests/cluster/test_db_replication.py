@@ -18,6 +18,7 @@ from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
+from tests.support.proof import proven
 
 pytestmark = pytest.mark.cluster
 
@@ -64,6 +65,7 @@ class Replicas:
         connection = HTTPConnection(*node.address, timeout=10)
         path = f"/{node.name}/{self.partition}/{quote('/'.join(self.names))}{query}"
         try:
+            connection.sock = proven(self.cluster.directory.etc, node.address, 10)
             connection.request(method, path, headers=dict(headers))
             answer = connection.getresponse()
             found = {name.lower(): value for name, value in answer.getheaders()}

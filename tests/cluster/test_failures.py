@@ -17,7 +17,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats import ring_file
-from tests.replay.client import Answer, Outgoing, exchange
+from tests.replay.client import Answer
 from tests.support.cluster import Cluster, until
 
 pytestmark = pytest.mark.cluster
@@ -88,8 +88,7 @@ class Site:
         }
 
     def _listing(self, address, path):
-        head = f"GET {path}?limit=10000 HTTP/1.1\r\nHost: {address[0]}:{address[1]}\r\n\r\n".encode()
-        answer = exchange(address, Outgoing(head), timeout_s=60)
+        answer = self.cluster.ask("GET", f"{path}?limit=10000", address=address)
         return set(answer.body.decode().split()) if answer.status in (200, 204) else None
 
     def files(self, body):

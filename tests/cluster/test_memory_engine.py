@@ -22,7 +22,10 @@ def statuses(cluster, name):
     ring = load(cluster.directory.etc / "object.ring.gz")
     partition = ring.partition(load_cluster(cluster.directory.etc).secrets.digest(*names))
     path = f"{partition}/{'/'.join(names)}"
-    return [asked(each.address, "HEAD", f"/{each.name}/{path}")[0] for each in ring.primaries(partition)]
+    return [
+        asked(cluster.directory.etc, each.address, "HEAD", f"/{each.name}/{path}")[0]
+        for each in ring.primaries(partition)
+    ]
 
 
 def audited_count(cluster, node):

@@ -12,8 +12,10 @@ import pytest
 
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
+from objstore.cluster.trust.live_traffic import read_policy
 from objstore.core.timestamp import Timestamp
 from objstore.replication.objects.rsync import RsyncPush
+from objstore.replication.rsync_login import credentials
 from objstore.ring.model import ReplicaLocation
 from tests.support.cluster import Cluster, is_alive, until
 from tests.support.objects import LARGE_METADATA, make_address, make_disk_engine, put
@@ -24,7 +26,13 @@ pytestmark = pytest.mark.cluster
 
 @pytest.fixture(scope="module")
 def cluster(rsync_program, tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("rsync") / "c", nodes=2, replicas=2, consistency="available") as made:
+    with (
+        Cluster(tmp_path_factory.mktemp("rsync") / "c", nodes=2, replicas=2, consistency="available") as made,
+        pytest.MonkeyPatch.context() as patch,
+    ):
+        user, password = credentials(read_policy(made.directory.etc).keys[0])
+        patch.setenv("USER", user)
+        patch.setenv("RSYNC_PASSWORD", password)
         until(lambda: answers(made), "rsync listens")
         yield made
 

@@ -12,6 +12,7 @@ import pytest
 
 from objstore.cluster.local.servers import read_servers
 from objstore.core import pickles
+from tests.support.cluster import objstore
 from tests.support.healing import started
 from tests.support.liar import Liar
 
@@ -65,6 +66,8 @@ def scene(tmp_path_factory):
     with started(
         tmp_path_factory.mktemp("liars") / "c", ("object", "object-replicator", "sync_method", "ssync")
     ) as scene:
+        # Only an exempt host can lie without the cluster key.
+        assert objstore("traffic", scene.site.cluster.directory.root, "--exempt", "127.0.0.1")[0] == 0
         yield scene
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
+from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.cluster import load_cluster
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.ring.model import ReplicaLocation
@@ -119,7 +120,7 @@ def test_rsync_takes_files_only_from_its_cluster_and_for_its_drives(pair, rsync_
             shutil.copytree(owner / "identity", drives / name / "identity")
 
     def arrives(cluster, drive):
-        push = RsyncPush(module, cluster=cluster)
+        push = RsyncPush(module, cluster=cluster, traffic=LiveTraffic(first.directory.etc))
         pushed = push.run(push.command(ReplicaLocation(make_device(device=drive)), 0, "999", ["aaa"]), str(tmp_path))
         assert pushed.file_count or "objstore refuses" in pushed.failure, pushed
         return bool(pushed.file_count)

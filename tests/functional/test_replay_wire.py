@@ -90,6 +90,7 @@ def relay_results(tmp_path_factory):
     cluster.configure("app:proxy-server", "account_autocreate", "true")
     cluster.configure("app:proxy-server", "allow_account_management", "true")
     cluster.configure("filter:tempauth", "user_wire_admin", "key .reseller_admin")
+    cluster.configure_cluster("objstore", "cluster_traffic", "open")  # The taps compare every request with Swift's.
     cluster.wait_for_slow_nodes()  # The recording knows no handoffs.
     for ring in sorted(cluster.directory.etc.glob("*.ring.gz")):
         put_taps_into(ring, taps)

@@ -56,13 +56,13 @@ def chunked(body: bytes) -> bytes:
     return (b"%x\r\n%s\r\n" % (len(body), body) if body else b"") + b"0\r\n\r\n"
 
 
-def exchange(address: tuple[str, int], request: Outgoing, *, timeout_s: float = TIMEOUT_S) -> Answer:
+def exchange(address: tuple[str, int], request: Outgoing, *, timeout_s: float = TIMEOUT_S, connect=None) -> Answer:
     """Send one request on a connection of its own and read the whole answer.
 
     A server may answer and close before it has read the body: what it said counts. OSError when nothing can be sent or
     read at all, TimeoutError when it says nothing for `timeout_s`.
     """
-    with socket.create_connection(address, timeout=timeout_s) as sock:
+    with (connect or socket.create_connection)(address, timeout_s) as sock:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         reader = _Reader(sock)
         answer = Answer()

@@ -37,6 +37,7 @@ from tests.replay.client import Answer, Outgoing, exchange, head_bytes
 from tests.replay.placeholders import to_bytes
 from tests.support import warm
 from tests.support.ports import PortBlock
+from tests.support.proof import proven
 
 T = TypeVar("T")
 PATIENCE_S = 60.0
@@ -476,15 +477,16 @@ class Cluster:
     ) -> Answer:
         """Sends one request on a new connection and returns whatever arrives, even an incomplete response.
 
-        address: The address of a storage server to use instead of the proxy.
+        address: The address of a storage server to use instead of the proxy. The connection proves the cluster key.
         """
+        connect = functools.partial(proven, self.directory.etc) if address else None
         address = address or self.address
         pairs = [(b"Host", b"%s:%d" % (address[0].encode(), address[1]))]
         pairs += [(to_bytes(name), to_bytes(value)) for name, value in (headers or {}).items()]
         if body or method in ("PUT", "POST"):
             pairs.append((b"Content-Length", b"%d" % len(body)))
         head = head_bytes(to_bytes(method), to_bytes(target), b"HTTP/1.1", pairs)
-        return exchange(address, Outgoing(head, body, is_head=method == "HEAD"), timeout_s=timeout_s)
+        return exchange(address, Outgoing(head, body, is_head=method == "HEAD"), timeout_s=timeout_s, connect=connect)
 
     def login(self, user: str = "admin:admin") -> Login:
         return Login(self.token(user), urlsplit(self.storage_url(user.partition(":")[0])).path)

@@ -20,6 +20,7 @@ from tests.support.cluster import PATIENCE_S, Cluster
 from tests.support.final_check import Answer, FinalCheck, Problem
 from tests.support.ledger import Ledger
 from tests.support.lying_there import Copies, Disks, Place
+from tests.support.proof import proven
 from tests.support.rounds import Part, Reports, Rounds
 
 ROUNDS_MAX = 12
@@ -78,7 +79,7 @@ class OneDirectory:
         return self.cluster.raw_request(method, f"/v1/AUTH_admin{target}", headers=headers)
 
     def ask_place(self, place: Place, method: str, path: str) -> Answer:
-        return asked(place.address, method, path)
+        return asked(self.cluster.directory.etc, place.address, method, path)
 
     def servers(self) -> list[ServerFile]:
         return read_servers(self.cluster.directory)
@@ -111,10 +112,11 @@ def started(directory: Path, *settings: tuple[str, str, str, object], **options:
         cluster.close()
 
 
-def asked(address: tuple[str, int], method: str, path: str) -> Answer:
-    """Sends one request to a storage server, which needs no authentication."""
+def asked(etc: Path, address: tuple[str, int], method: str, path: str) -> Answer:
+    """Sends one request to a storage server, with the cluster key in `etc`."""
     connection = http.client.HTTPConnection(*address, timeout=PATIENCE_S)
     try:
+        connection.sock = proven(etc, address, PATIENCE_S)
         connection.request(method, path)
         answer = connection.getresponse()
         return answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read()

@@ -103,6 +103,7 @@ class NetworkCluster:
         source, etc = self._template.directory.etc, self.machines[node].directory.etc
         (etc / node).mkdir(parents=True)
         shutil.copy(source / "swift.conf", etc)
+        shutil.copy(source / "cluster.key", etc)
         for file in (Path("proxy-server.conf"), *(Path(node, path.name) for path in (source / node).iterdir())):
             text = re.sub(
                 r"(?m)^bind_ip = \S+$", f"bind_ip = {self.network.address(node)}", (source / file).read_text()
@@ -165,7 +166,7 @@ class NetworkCluster:
         return machine.raw_request(method, f"/v1/AUTH_admin{target}", headers={"X-Auth-Token": machine.token()})
 
     def ask_place(self, place: Place, method: str, path: str) -> final_check.Answer:
-        return self.network.call(place.node, asked, place.address, method, path)
+        return self.network.call(place.node, asked, self._template.directory.etc, place.address, method, path)
 
     def disks(self) -> Disks:
         servers = [server for machine in self.machines.values() for server in read_servers(machine.directory)]

@@ -91,6 +91,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="PORT",
         help="first port of the storage servers (default: %(default)s)",
     )
+    plan.add_argument("--encrypt-traffic", action="store_true", help="encrypt the traffic between servers with TLS")
     plan.add_argument(
         "--policy",
         type=_policy,
@@ -181,6 +182,7 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
         proxy_workers=arguments.proxy_workers,
         base_port=arguments.node_port,
         policies=tuple(policies),
+        encrypts_traffic=arguments.encrypt_traffic,
     )
 
 

@@ -22,7 +22,7 @@ example:
   objstore metrics ~/cluster >> /etc/prometheus/prometheus.yml      if that file has no scrape_configs yet
   objstore metrics --conf /etc/swift --proxy 10.0.0.8:8080 --proxy 10.0.0.9:8080
 
-The output contains the token that grants access to /metrics on every proxy. Proxies are not listed in the rings, so
+The output contains the token that grants access to /metrics on every server. Proxies are not listed in the rings, so
 only the proxy in DIR is found automatically; add others with --proxy. Run the command again after adding or removing
 nodes.
 """
@@ -53,7 +53,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         etc, proxy_conf = directory.etc, directory.proxy_conf
     token = metrics_token(load_cluster(etc).secrets)
     proxies = [endpoint(read_server(proxy_conf, "proxy-server", PROXY_NODE))] if proxy_conf.exists() else []
-    jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token), *_storage_jobs(etc)]
+    jobs = [*_proxy_jobs([*proxies, *arguments.proxy], token), *_storage_jobs(etc, token)]
     terminal.say("scrape_configs:")
     for line in jobs:
         terminal.say(f"  {line}")
@@ -72,7 +72,7 @@ def _proxy_jobs(proxies: Sequence[str], token: str) -> Iterator[str]:
         yield f"  authorization: {{credentials: {token}}}"
 
 
-def _storage_jobs(etc: Path) -> Iterator[str]:
+def _storage_jobs(etc: Path, token: str) -> Iterator[str]:
     for kind in STORAGE_KINDS:
         try:
             found = hosts([path for path in etc.glob("*.ring.gz") if path.name.split(".")[0].split("-")[0] == kind])
@@ -80,6 +80,7 @@ def _storage_jobs(etc: Path) -> Iterator[str]:
             raise CommandError(str(error)) from None
         if found:
             yield from _job(f"objstore-{kind}", [str(host) for host in found])
+            yield f"  authorization: {{credentials: {token}}}"
 
 
 def _job(name: str, targets: Sequence[str]) -> Iterator[str]:

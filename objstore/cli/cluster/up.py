@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init
+from objstore.cli.cluster import init, traffic
 from objstore.cli.cluster.arguments import add_directory, directory_of
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.ring_changes import as_command_errors
@@ -59,6 +59,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not directory.exists:
         init.make(directory, arguments)
     _check_writable(directory)
+    if arguments.encrypt_traffic:
+        traffic.warn_if_unencrypted(directory, terminal)
     if lock.is_held(directory.run):
         terminal.say(f"{directory.root}: already running; see: objstore status {directory.root}")
         return OK

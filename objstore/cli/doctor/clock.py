@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from objstore.cli.doctor.checks import DoctorFinding
 from objstore.cli.recon.checks import ahead_s
-from objstore.cli.recon.hosts import ReconHost, ReconQuery, ReconResponses, hosts, query_hosts
+from objstore.cli.recon.hosts import ReconHost, ReconQuery, ReconResponses, hosts, query_hosts, traffic_of
 from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile
 from objstore.config.errors import ConfigError
@@ -50,7 +51,7 @@ def _skew_s(servers: Sequence[ServerFile]) -> int:
 
 def check_clock_skew(
     servers: Sequence[ServerFile],
-    ask: Callable[[Sequence[ReconHost], Sequence[ReconQuery], float], ReconResponses] = query_hosts,
+    ask: Callable[[Sequence[ReconHost], Sequence[ReconQuery], float], ReconResponses] | None = None,
 ) -> Iterator[DoctorFinding]:
     """Reports remote storage servers whose clocks differ from the local one. Unresponsive servers are ignored here."""
     own = {server.address for server in servers}
@@ -59,6 +60,7 @@ def check_clock_skew(
         others = [host for host in hosts(sorted(rings)) if (host.ip, host.port) not in own]
     except RingFileError:
         return
+    ask = ask or partial(query_hosts, traffic=traffic_of(servers[0].swift_dir) if others else None)
     responses = {host.ip: found[_TIME] for host, found in ask(others, [_TIME], _QUERY_TIMEOUT_S).items()}
     for ip, response in responses.items():
         seconds = ahead_s(response, _JITTER_S)

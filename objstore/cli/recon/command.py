@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from objstore.cli.recon.checks import CHECKS, ReconCheck, ReconOptions
-from objstore.cli.recon.hosts import ReconHost, ReconResponses, hosts, query_hosts, sanitize_text
+from objstore.cli.recon.hosts import ReconHost, ReconResponses, hosts, query_hosts, sanitize_text, traffic_of
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
 from objstore.config.cluster import load_cluster
@@ -103,7 +103,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     )
     if not arguments.json:
         terminal.say(f"{_RULE}\n--> Starting reconnaissance on {len(targets)} hosts ({arguments.kind})\n{_RULE}")
-    responses = query_hosts(targets, [check.question(arguments.kind) for check in checks], arguments.timeout)
+    questions = [check.question(arguments.kind) for check in checks]
+    responses = query_hosts(targets, questions, arguments.timeout, traffic_of(arguments.swiftdir.expanduser()))
     return _print_results(checks, responses, options, arguments, terminal)
 
 

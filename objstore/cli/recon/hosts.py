@@ -13,11 +13,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from objstore.cluster.trust.live_traffic import LiveTraffic
+from objstore.config.errors import ConfigError
 from objstore.http.client.api import ConnectionPool, PeerError, request
 from objstore.http.status import HTTPStatus
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.runtime.net.listen import format_address
+from objstore.wire.identity import REFUSED
 
 CONCURRENCY = 200
 BODY_MAX = 8 << 20
@@ -72,12 +75,25 @@ def hosts(rings: Iterable[Path], region: int | None = None, zone: int | None = N
     )
 
 
-def query_hosts(asked: Sequence[ReconHost], questions: Sequence[ReconQuery], timeout_s: float) -> ReconResponses:
+def traffic_of(swift_dir: Path) -> LiveTraffic | None:
+    """Returns the traffic policy of a directory, or None if its files cannot be read, as by an unprivileged user.
+
+    A server that requires the cluster key then says so in its refusal.
+    """
+    try:
+        return LiveTraffic(swift_dir).open()
+    except ConfigError:
+        return None
+
+
+def query_hosts(
+    asked: Sequence[ReconHost], questions: Sequence[ReconQuery], timeout_s: float, traffic: LiveTraffic | None = None
+) -> ReconResponses:
     """Sends every query to every host.
 
     timeout_s applies to each query, and a host that exceeds it gets no further ones.
     """
-    pool = ConnectionPool(idle_per_address=1)
+    pool = ConnectionPool(idle_per_address=1, traffic=traffic)
     left = deque(asked)
     found: dict[ReconHost, dict[ReconQuery, ReconResponse]] = {}
 
@@ -123,6 +139,10 @@ def _send_query(
         connect_timeout_s=timeout_s, timeout_s=timeout_s, max_body_bytes=BODY_MAX,
     )  # fmt: skip
     ended_s = time.time()
+    if head.status == HTTPStatus.UNAUTHORIZED and REFUSED in head.headers:
+        return ReconResponse(
+            problem="requires the cluster key; run this as a user who can read swift.conf and cluster.key"
+        )
     if head.status != HTTPStatus.OK:
         return ReconResponse(problem=f"returned {head.status} for {query.path}")
     is_json = head.headers.get("content-type", "").startswith("application/json")

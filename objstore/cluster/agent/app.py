@@ -78,6 +78,8 @@ ROUTES = {
     ("POST", "/v1/drives/look"): _Route(Agent.inspect_drives, 1 << 18),
     ("POST", "/v1/drives/ready"): _Route(Agent.prepare, _SMALL),
     ("PUT", "/v1/token-key"): _Route(Agent.put_token_key, _SMALL),
+    ("GET", "/v1/traffic"): _Route(Agent.traffic, 0),
+    ("PUT", "/v1/traffic"): _Route(Agent.put_traffic, 1 << 17),
     ("PUT", "/v1/users"): _Route(Agent.change_user, 1 << 15),
     ("PUT", "/v1/access-keys"): _Route(Agent.put_access_keys, 1 << 19),
     ("GET", "/v1/reports/status"): _Route(lambda agent, _: agent.report("status"), 0),

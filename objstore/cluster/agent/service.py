@@ -33,6 +33,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
+from objstore.cluster.local import traffic_settings
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import LocalDrives
@@ -466,6 +467,16 @@ class Agent:
         if self._token_keys is not None:
             with self._changing_users:
                 self._token_keys(key)
+        return b""
+
+    def traffic(self, _: bytes) -> bytes:
+        """Returns this node's TrafficSettings."""
+        return traffic_settings.read_settings(self._directory).to_json()
+
+    def put_traffic(self, body: bytes) -> bytes:
+        """Writes the TrafficSettings in the body to this node's swift.conf."""
+        with self._changing_users:
+            traffic_settings.write_settings(self._directory.etc, traffic_settings.settings_of(body), self._fs)
         return b""
 
     def rings(self, _: bytes) -> bytes:

@@ -1,12 +1,12 @@
 """The allowlist of addresses that may connect to a storage server.
 
-The backend protocol has no authentication, so only the cluster must be able to reach a storage server's port. The
+It applies to callers that do not prove the cluster key, in the traffic modes that admit them (core/traffic.py). The
 allowlist has the addresses in the rings and in the members file, this machine's own, and those in admit_hosts. A proxy
 on a machine that is in neither file, including a proxy of Swift, must be listed in admit_hosts.
 
-The server checks each accepted connection before it reads from it. A new node is allowed within a second or two after
-its ring arrives, and a node that has left the rings is refused after fifteen seconds. If a ring cannot be read, its
-previous addresses stay allowed.
+In the mode open, the server checks each connection before it reads from it.
+A new node is allowed within a second or two after its ring arrives, and a node that has left the rings is refused after
+fifteen seconds. If a ring cannot be read, its previous addresses stay allowed.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.net.interfaces import local_addresses
+from objstore.runtime.net.listen import Address
 
 CHECK_INTERVAL_S = 15.0
 """Interval between checks of the ring files while allowed addresses connect."""
@@ -206,6 +207,20 @@ def rsync_allowlist(swift_dir: Path, servers: Iterable[ServerFile]) -> PeerAllow
 def ring_hosts(ring: Ring) -> set[str]:
     """Returns the hosts of a ring's devices, on both the storage and the replication network."""
     return {host for device in ring.devices if device is not None for host in (device.ip, device.replication_ip)}
+
+
+def foreign_hosts(swift_dir: Path, known: Iterable[Address]) -> set[str]:
+    """Returns the hosts of the devices in a directory's rings that are at none of the known servers' addresses.
+
+    Raises RingFileError.
+    """
+    devices = [device for path in swift_dir.glob(f"*{RING_SUFFIX}") for device in load(path).devices if device]
+    addresses = set(known)
+    everywhere = {port for host, port in addresses if host in ("0.0.0.0", "::")}
+    if everywhere:
+        addresses |= {(host, port) for host in local_addresses() for port in everywhere}
+    foreign = [device for device in devices if (device.ip, device.port) not in addresses]
+    return {host for device in foreign for host in (device.ip, device.replication_ip)}
 
 
 def plain_address(peer: str) -> str:

@@ -21,6 +21,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.local.servers import ServerFile
+from objstore.cluster.trust.rsync_access import ACCESS_FILE
 from objstore.replication.rsync_module import CLUSTER_OPTION, REFUSAL
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.runtime.net.listen import Address, format_address
@@ -156,11 +157,13 @@ def text(
     owner: tuple[int, int] | None,
     others: Iterable[str] = (),
     check: TransferCheck | None = None,
+    access_file: str = "",
 ) -> str:
     """Returns the text of rsyncd.conf.
 
     owner: The (uid, gid) of received files when rsync runs as root.
     others: The addresses and networks that may send files, in addition to the daemon's own address.
+    access_file: The path of the settings that apply the traffic policy (cluster/trust/rsync_access.py).
     """
     parts = [
         _HEAD.format(
@@ -173,6 +176,8 @@ def text(
     ]
     if owner is not None:
         parts.append(_OWNER.format(uid=owner[0], gid=owner[1]))
+    if access_file:
+        parts.append(f"&merge {access_file}\n")
     parts += [_module(module, lock_file) + _check_line(module, check) for module in served]
     return "".join(parts)
 
@@ -194,7 +199,9 @@ def sample() -> str:
     )
     served = [RsyncModule(kind, kind, "/srv/node") for kind in _FILTERS]
     owner = "uid = swift\ngid = swift\n"
-    return head + owner + "".join(_module(module, "/run/lock/rsync-objstore") for module in served)
+    access = "# Enable this line after `objstore traffic --conf /etc/swift` has written the file:\n"
+    access += f"# &merge /etc/swift/{ACCESS_FILE}\n"
+    return head + owner + access + "".join(_module(module, "/run/lock/rsync-objstore") for module in served)
 
 
 def _check_line(module: RsyncModule, check: TransferCheck | None) -> str:

@@ -102,6 +102,8 @@ use = egg:objstore#{name}
 _OWN = """
 [objstore]
 consistency = strong
+# Connections between servers prove the key in cluster.key. Change this on all nodes with: objstore traffic DIR MODE
+cluster_traffic = {traffic}
 """
 
 
@@ -118,12 +120,12 @@ class Admin:
         return {"fernet_keys": fernet_key, f"user_{self.account}_{self.user}": f"{self.key} .admin"}
 
 
-def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str]) -> str:
+def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str], encrypts_traffic: bool = False) -> str:
     """Returns the text of swift.conf. `policy_names` is in index order, and the first policy is the default."""
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
-    return text + _OWN
+    return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 
 
 def proxy_conf(ip: str, port: int, workers: str, tempauth: Mapping[str, str]) -> str:

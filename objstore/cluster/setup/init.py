@@ -19,6 +19,7 @@ from objstore.cluster.directory import DEVICE, STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup import ini_templates, new_rings
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
+from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, new_key
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
@@ -61,6 +62,7 @@ class InitPlan:
     proxy_workers: str = "2"
     base_port: int = 6200
     policies: tuple[PolicyPlan, ...] = ()
+    encrypts_traffic: bool = False
 
     @property
     def all_policies(self) -> tuple[PolicyPlan, ...]:
@@ -80,6 +82,7 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
         nodes = list(_nodes(plan))
         write_shared(draft, plan, admin)
         check_written(draft)
+        write_new(draft / KEY_FILE, ClusterKey(new_key()).text() + "\n", 0o600)
         rsync_port = _rsync_port(plan, nodes)
         for node in nodes:
             _write_node(draft, node, rsync_port)
@@ -155,7 +158,7 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     """
     policy_names = [policy.name for policy in plan.all_policies]
     prefix, suffix = (secrets.token_hex(_SECRET_BYTES) for _ in range(2))
-    write_new(etc / "swift.conf", ini_templates.swift_conf(prefix, suffix, policy_names), 0o600)
+    write_new(etc / "swift.conf", ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic), 0o600)
     fernet_key = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
     port = plan.port or free_port(plan.ip)
     operator = {"user_cluster_admin": f"{secrets.token_urlsafe(_KEY_BYTES)} .admin .reseller_admin"}

@@ -1,4 +1,4 @@
-"""The cluster key, with which members sign requests, and the phases of its rotation.
+"""The cluster key, which signs agents' requests and admits connections to storage servers, and its rotation.
 
 DIR/etc/cluster.key (mode 0600) has one of these forms:
 
@@ -23,6 +23,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from pathlib import Path
 
+from objstore.cluster.trust.rsync_access import update_secrets
 from objstore.core.errors import DomainError
 from objstore.core.text_files import TextEncodingError, decoded
 from objstore.runtime.disk.fs import Fs
@@ -153,4 +154,5 @@ class ClusterKeyStore:
                 )
             self._fs.replace_file(str(self._path), f"{new.text()}\n".encode(), _MODE)
             self._current = new
+            update_secrets(self._path.parent, new.accepted, self._fs)
             return True

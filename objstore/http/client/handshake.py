@@ -138,7 +138,9 @@ class CallerHandshake:
         if agreement is None:
             raise self._failure("the server's proof of the cluster key is wrong")
         if agreement.uses_tls:
-            self._tls = TlsStream(self._plain, self._owner.source.tls_context(agreement.key, is_server=False), "objstore")
+            self._tls = TlsStream(
+                self._plain, self._owner.source.tls_context(agreement.key, is_server=False), "objstore"
+            )
         return agreement.caller_proof()
 
     def _failure(self, reason: str) -> AuthenticationFailed:

@@ -111,6 +111,11 @@ _current: ContextVar[ClusterIdentity | None] = ContextVar("cluster identity", de
 current_identity = _current.get
 
 
+def current_traffic() -> TrafficSource | None:
+    identity = current_identity()
+    return None if identity is None else identity.traffic
+
+
 @contextmanager
 def calling_as(identity: ClusterIdentity) -> Iterator[None]:
     """Connection pools that are created inside the block keep this identity for their lifetime."""

@@ -11,7 +11,7 @@ from typing import ClassVar
 from objstore.http.client.connecting import connected
 from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.handshake import PeerAuthenticator
-from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity
+from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity, current_traffic
 from objstore.http.client.times_line import TimesCall, TimesLines
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream, PlainStream
@@ -51,8 +51,8 @@ class ConnectionPool:
         self._idle_s = idle_s
         self._idle: dict[Address, deque[_Parked]] = {}
         self._identity = current_identity() if dial is None else None
-        if traffic is None and self._identity is not None:
-            traffic = self._identity.traffic
+        if traffic is None and dial is None:
+            traffic = current_traffic()
         self._authenticator = None if traffic is None else PeerAuthenticator(traffic)
         self._peers: dict[Address, PeerVerifier] = {}
         self._times = TimesLines(self.connect_new)

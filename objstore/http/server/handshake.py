@@ -30,6 +30,7 @@ LOG_EVERY_S = 60.0
 _LOGGED_MAX = 1000
 """The most addresses that are logged per LOG_EVERY_S. It bounds the memory and the log that a network scan uses."""
 _HELLO = environ_key(HELLO.lower())
+_NO_POLICY = TrafficPolicy()
 _NO_PROOF = (
     "this storage server requires proof of the cluster key; send requests through a proxy, or exempt a Swift node "
     "with: objstore traffic DIR --exempt ADDRESS"
@@ -103,6 +104,12 @@ class ConnectionGate:
     def examine(self, head: RequestHead) -> GateVerdict:
         if self._admitted_under is not None:
             return GateVerdict.SERVE if self.is_still_admitted() else GateVerdict.CLOSE
+        if self._agreement is not None:
+            # The first request after a proof is served even if the policy has just changed, because a caller repeats
+            # only a request on a reused connection. The next one is checked against the current policy.
+            assert not self.awaits_proof, "the proof precedes the first request"
+            self._admitted_under = _NO_POLICY
+            return GateVerdict.SERVE
         policy, reason = self._rules.source.current(), _NO_PROOF
         if _HELLO in head.fields and head.method == "OPTIONS" and head.content_length == 0 and policy.keys:
             if not (reason := self._challenge(head.fields[_HELLO], policy)):
@@ -156,8 +163,7 @@ class ConnectionGate:
         dialled, local = agreement.hello.address, self._plain.local_address()
         if self._rules.is_other_server(dialled, local):
             return f"the connection is meant for {dialled}, but reached {local}"
-        # The first request is served under the policy of the handshake, because a caller does not repeat that request.
-        self._agreement, self._admitted_under, self.awaits_proof = agreement, policy, True
+        self._agreement, self.awaits_proof = agreement, True
         self.response = head_bytes("HTTP/1.1 200 OK", [agreement.header(), ("Content-Length", "0")])
         return ""
 

@@ -11,6 +11,7 @@ from objstore.daemon.context import DaemonContext
 from objstore.db.database import Databases
 from objstore.db.kind import DatabaseKind
 from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_traffic
 from objstore.peers.database_replication import DatabasePeers
 from objstore.replication.backfill import Backfill
 from objstore.replication.databases.file_transfer import DatabaseFileSender
@@ -76,4 +77,5 @@ def _rsync(settings: AccountReplicatorSettings | ContainerReplicatorSettings, cl
         max(1, round(settings.conn_timeout)),
         settings.rsync_compress,
         cluster,
+        current_traffic(),
     )

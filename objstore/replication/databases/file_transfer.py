@@ -23,6 +23,7 @@ from objstore.db.replication.outbound import snapshot
 from objstore.peers.database_replication import CallSucceeded, DatabaseLocation, DatabaseMissing, DatabasePeers
 from objstore.peers.failure import NodeFailure
 from objstore.replication.databases.rsync import DatabaseRsync
+from objstore.replication.rsync_login import may_use_rsync
 from objstore.replication.rsync_process import watching_peer
 
 PIECE_BYTES = 4 * 1024 * 1024
@@ -74,7 +75,7 @@ class DatabaseFileSender:
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:
         run = database.shared.threads.run
         device = database.location.device_path
-        if self.rsync is not None:
+        if self.rsync is not None and may_use_rsync(self.rsync.traffic, place.node.replication_address[0]):
             try:
                 push = partial(run, device, self.rsync.push, self.rsync.command(copy, place.node, name, is_far=is_far))
                 problem = watching_peer(push, partial(self._is_drive_unavailable, place))

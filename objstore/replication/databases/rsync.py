@@ -10,6 +10,8 @@ import tempfile
 import threading
 from dataclasses import dataclass
 
+from objstore.http.transport.traffic import TrafficSource
+from objstore.replication.rsync_login import environment
 from objstore.replication.rsync_module import PROGRAM, cluster_options, module_of
 from objstore.replication.rsync_process import CANCELLED, exit_code
 from objstore.ring.model import ReplicaLocation
@@ -25,6 +27,7 @@ class DatabaseRsync:
     module: A template (replication/rsync_module.py).
     is_compressed: Whether transfers between regions are compressed.
     cluster: The sender's cluster ID.
+    traffic: The source of the password (replication/rsync_login.py).
     """
 
     module: str
@@ -32,6 +35,7 @@ class DatabaseRsync:
     connect_timeout_s: int = 3
     is_compressed: bool = False
     cluster: str = ""
+    traffic: TrafficSource | None = None
 
     def command(self, source: str, node: ReplicaLocation, name: str, *, is_far: bool = False) -> list[str]:
         """Returns the command. `is_far` means another region. Raises ValueError if the peer's module is invalid."""
@@ -49,7 +53,13 @@ class DatabaseRsync:
         with tempfile.TemporaryFile() as errors:
             try:
                 # Pipes would need select(), which is green in this process and unusable in a native thread.
-                child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=errors)
+                child = subprocess.Popen(
+                    command,
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.DEVNULL,
+                    stderr=errors,
+                    env=environment(self.traffic),
+                )
             except OSError as error:
                 return str(error)
             code = exit_code(child, _wait_s(self.timeout_s, self.connect_timeout_s), cancelled)

@@ -17,6 +17,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from objstore.core.policy import policy_directory
+from objstore.http.transport.traffic import TrafficSource
+from objstore.replication.rsync_login import environment
 from objstore.replication.rsync_module import PROGRAM, REFUSAL, cluster_options, module_of
 from objstore.replication.rsync_process import CANCELLED, exit_code
 from objstore.ring.model import ReplicaLocation
@@ -61,6 +63,7 @@ class RsyncPush:
     bandwidth_kb_s: The bandwidth limit. 0 means none.
     is_compressed: Whether transfers between regions are compressed.
     cluster: The sender's cluster ID.
+    traffic: The source of the password (replication/rsync_login.py).
     """
 
     module: str
@@ -69,6 +72,7 @@ class RsyncPush:
     bandwidth_kb_s: int = 0
     is_compressed: bool = False
     cluster: str = ""
+    traffic: TrafficSource | None = None
 
     def command(
         self, node: ReplicaLocation, policy_index: int, partition: str, suffixes: Sequence[str], *, is_far: bool = False
@@ -95,7 +99,12 @@ class RsyncPush:
             try:
                 # Pipes would need select(), which is green in this process and unusable in a native thread.
                 child = subprocess.Popen(
-                    command, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, cwd=partition_path
+                    command,
+                    stdin=subprocess.DEVNULL,
+                    stdout=output,
+                    stderr=subprocess.STDOUT,
+                    cwd=partition_path,
+                    env=environment(self.traffic),
                 )
             except OSError as error:
                 return RsyncResult(failure=f"{PROGRAM} cannot be run: {error}", has_no_daemon=True)

@@ -9,6 +9,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.daemon.context import DaemonContext
 from objstore.http.client.api import ConnectionPool
+from objstore.http.client.peer_identity import current_traffic
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.daemon import ObjectReplicator, ReplicationRules
 from objstore.object.passes.replicate.settings import ObjectReplicatorSettings
@@ -91,4 +92,5 @@ def _rsync(settings: ObjectReplicatorSettings, cluster: str) -> RsyncPush | None
         settings.rsync_bwlimit,
         settings.rsync_compress,
         cluster,
+        current_traffic(),
     )

@@ -22,6 +22,7 @@ from objstore.replication.objects.drive_source import BandwidthLimit, DriveSourc
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncResult, SsyncSender
+from objstore.replication.rsync_login import may_use_rsync
 from objstore.replication.rsync_process import watching_peer
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
@@ -132,8 +133,9 @@ class ObjectTransfers:
         return self.threads.run(device, partition.body_bytes, replicas) <= self.small.bytes
 
     def _uses_rsync(self, node: ReplicaLocation, partition: StoredPartition) -> bool:
-        is_possible = self.rsync is not None and partition.rsync_directory is not None
-        return is_possible and node.replication_address not in self._without_rsync
+        if self.rsync is None or partition.rsync_directory is None or node.replication_address in self._without_rsync:
+            return False
+        return may_use_rsync(self.rsync.traffic, node.replication_address[0])
 
     def _partition(self, device: str, subject: SsyncPartition) -> StoredPartition:
         return self.engines[subject.policy_index].partition(device, subject.policy_index, subject.partition)

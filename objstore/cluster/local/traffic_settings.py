@@ -1,0 +1,107 @@
+"""The traffic settings in a node's swift.conf, as `objstore traffic` reads and changes them, locally or by an agent.
+
+Running processes follow the file (cluster/trust/live_traffic.py), so a change needs no reload.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.servers import PROXY_NODE, scan_servers
+from objstore.cluster.strict_json import BadFields, Fields
+from objstore.cluster.trust.cluster_key import ClusterKeyStore
+from objstore.cluster.trust.live_traffic import read_policy
+from objstore.cluster.trust.rsync_access import SECRETS_FILE, write_access
+from objstore.config.cluster import EXEMPT_KEY, FILE_NAME, OWN_SECTION, TRAFFIC_KEY, load_cluster
+from objstore.config.server import ADMIT_ALL, networks
+from objstore.core.traffic import HostNetwork, TrafficMode
+from objstore.runtime.disk.fs import Fs
+
+TEXT_MAX = 1 << 16
+_EVERY_ADDRESS = "0.0.0.0/0"
+_SECTION = re.compile(rf"^\[{OWN_SECTION}\].*\n((?:(?!\[).*\n)*)", re.MULTILINE)
+_ENTRIES = re.compile(rf"^(?:{TRAFFIC_KEY}|{EXEMPT_KEY})[ \t]*[=:].*\n(?:[ \t]+\S.*\n)*", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class TrafficSettings:
+    """The settings of one node.
+
+    guests: The hosts outside the rings that its storage servers admit by address. Only reports have them.
+    """
+
+    mode: TrafficMode
+    exempt: tuple[HostNetwork, ...] = ()
+    guests: tuple[HostNetwork, ...] = ()
+
+    def to_json(self) -> bytes:
+        lists = {"exempt": networks_text(self.exempt), "guests": networks_text(self.guests)}
+        return json.dumps({"mode": self.mode, **lists}).encode()
+
+
+def settings_of(body: bytes) -> TrafficSettings:
+    """Parses the output of to_json(). Raises BadFields."""
+    fields = Fields.parse(body, "traffic")
+    try:
+        lists = [networks.parse(fields.text(name, TEXT_MAX)) for name in ("exempt", "guests")]
+        return TrafficSettings(TrafficMode(fields.text("mode")), *lists)
+    except ValueError as error:
+        raise BadFields(f"traffic: {error}") from None
+
+
+def networks_text(hosts: tuple[HostNetwork, ...]) -> str:
+    return " ".join(str(each.network_address if each.num_addresses == 1 else each) for each in hosts)
+
+
+def read_settings(directory: ClusterDirectory) -> TrafficSettings:
+    """Raises ConfigError."""
+    cluster = load_cluster(directory.etc)
+    guests: dict[HostNetwork, None] = {}
+    for server in scan_servers(directory):
+        if server.node != PROXY_NODE:
+            is_open = server.settings.admit == ADMIT_ALL and not server.address[0].startswith("127.")
+            guests |= dict.fromkeys(networks.parse(_EVERY_ADDRESS) if is_open else server.settings.admit_hosts)
+    return TrafficSettings(cluster.traffic, cluster.unauthenticated_hosts, tuple(guests))
+
+
+def write_settings(etc: Path, settings: TrafficSettings, fs: Fs) -> None:
+    """Changes swift.conf and the access files of rsync. Raises KeyFileError, ConfigError or OSError."""
+    if settings.mode is not TrafficMode.OPEN:
+        ClusterKeyStore(etc, fs)
+    path = (etc / FILE_NAME).resolve()
+    status = path.stat()
+    text = with_settings(path.read_text(encoding="latin-1"), settings)
+    draft = path.with_name(f".{path.name}.traffic")
+    fs.replace_file(str(draft), text.encode("latin-1"), status.st_mode & 0o777)
+    give_to_owner(draft, status)
+    fs.rename_durable(str(draft), str(path))
+    write_access(etc, read_policy(etc), fs)
+    give_to_owner(etc / SECRETS_FILE, status)
+
+
+def give_to_owner(path: Path, of_swift_conf: os.stat_result) -> None:
+    """Gives a file the owner of swift.conf, so that the servers can still read it after root has run the command."""
+    with suppress(PermissionError, FileNotFoundError):
+        os.chown(path, of_swift_conf.st_uid, of_swift_conf.st_gid)
+
+
+def with_settings(text: str, settings: TrafficSettings) -> str:
+    """Returns the text of swift.conf with these settings. Defaults are left out, because earlier releases refuse the
+    keys."""
+    lines = "" if settings.mode is TrafficMode.OPEN else f"{TRAFFIC_KEY} = {settings.mode}\n"
+    lines += f"{EXEMPT_KEY} = {networks_text(settings.exempt)}\n" if settings.exempt else ""
+    text = text if text.endswith("\n") else f"{text}\n"
+    found = _SECTION.search(text)
+    if found is None:
+        return f"{text}\n[{OWN_SECTION}]\n{lines}" if lines else text
+    others = _ENTRIES.sub("", found[1])
+    kept = others.rstrip("\n") + "\n" if others.strip() else ""
+    if not kept and not lines:
+        return text[: found.start()].removesuffix("\n") + "\n" * bool(text[found.end() :]) + text[found.end() :]
+    return text[: found.start(1)] + kept + lines + others[len(kept) :] + text[found.end() :]
