@@ -82,6 +82,7 @@ def test_a_machine_is_looked_at_by_its_configuration(directory):
 
 
 def test_it_says_whom_storage_servers_admit(directory):
+    assert objstore("traffic", directory.root, "open")[0] == 0
     code, output, _ = objstore("doctor", directory.root, "--json")
     assert "127.0.0.1" in json.loads(output)["admitted"]
     _, output, _ = objstore("doctor", directory.root)
@@ -94,6 +95,7 @@ def test_it_says_whom_storage_servers_admit(directory):
 
 
 def test_storage_servers_that_admit_everybody_are_a_finding(directory):
+    assert objstore("traffic", directory.root, "open")[0] == 0
     for kind in ("object", "container"):
         conf = directory.server_conf("n1", kind)
         conf.write_text(conf.read_text().replace("admit = rings", "admit = all").replace("127.0.0.1", "0.0.0.0", 1))
