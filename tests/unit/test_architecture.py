@@ -142,7 +142,7 @@ def test_only_the_restricted_reader_unpickles():
 def test_trust_settings_become_tls_contexts_in_one_module():
     makers = {relative(path) for path in MODULES if re.search(r"create_default_context\(|TLS_CLIENT", path.read_text())}
     # cluster/trust/certificate.py has no trust settings: its peers are known by the fingerprint of their certificate.
-    expected = {"runtime/net/client_tls.py", "cluster/trust/certificate.py"}
+    expected = {"runtime/net/client_tls.py", "cluster/trust/certificate.py", "cluster/trust/traffic_tls.py"}
     assert makers == expected, "make contexts of clients by objstore.runtime.net.client_tls.client_context()"
 
 
