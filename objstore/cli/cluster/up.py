@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init, initial_buckets, log_options, owner_key, peers, tls_options
+from objstore.cli.cluster import init, initial_buckets, log_options, owner_key, peers, tls_options, traffic
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
 from objstore.cli.cluster.initial_buckets import BucketCreation, InitialBucket
@@ -87,6 +87,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         init.make(directory, arguments)
         owner_key.store(directory, pair, terminal.environ, needs_owner=True)
     _check_writable(directory)
+    if arguments.encrypt_traffic:
+        traffic.warn_if_unencrypted(directory, terminal)
     if lock.is_held(directory.run):
         terminal.say(f"{directory.root}: already running; see: objstore status {directory.root}")
         return OK

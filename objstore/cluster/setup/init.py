@@ -19,6 +19,7 @@ from objstore.cluster.directory import DEVICE, STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup import drive_weights, ini_templates, new_rings, port_blocks
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
+from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, new_key
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
@@ -70,6 +71,7 @@ class InitPlan:
     policies: tuple[PolicyPlan, ...] = ()
     drives: tuple[tuple[str, Path], ...] = ()
     has_rsync: bool = True
+    encrypts_traffic: bool = False
 
     @property
     def all_policies(self) -> tuple[PolicyPlan, ...]:
@@ -92,6 +94,7 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, fs: Fs) -> Admin:
         write_shared(draft, plan, admin)
         check_written(draft)
         rsync = f"rsync://{STORAGE_IP}:{_rsync_port(nodes, step)}" if plan.has_rsync else ""
+        write_new(draft / KEY_FILE, ClusterKey(new_key()).text() + "\n", 0o600)
         for node in nodes:
             _write_node(draft, node, rsync)
         write_rings(draft, plan, nodes)
@@ -197,7 +200,7 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     """
     policy_names = [policy.name for policy in plan.all_policies]
     prefix, suffix = (secrets.token_hex(_SECRET_BYTES) for _ in range(2))
-    write_new(etc / "swift.conf", ini_templates.swift_conf(prefix, suffix, policy_names), 0o600)
+    write_new(etc / "swift.conf", ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic), 0o600)
     fernet_key = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
     port = plan.port or free_port(plan.ip)
     operator = {"user_cluster_admin": f"{secrets.token_urlsafe(_KEY_BYTES)} .admin .reseller_admin"}
