@@ -80,6 +80,7 @@ def test_a_date_expires_objects_only_once_it_has_passed(world):
     assert world.s3("GET", bucket, "a").body == b"again"
 
 
+@long
 def test_a_versioned_object_gets_a_marker_then_loses_its_versions_then_the_marker(world):
     bucket = world.bucket()
     world.put(bucket, "old", b"before versioning")
@@ -115,6 +116,7 @@ def test_expiry_in_a_suspended_bucket_replaces_only_the_null_version(world):
     assert world.versions(bucket) == ["marker", first, "marker", other]
 
 
+@long
 def test_the_newest_noncurrent_versions_are_kept(world):
     bucket = world.bucket(rule(noncurrent(1, kept=2)), versioning="Enabled")
     ids = [world.put(bucket, "k", b"%d" % number) for number in range(5)]
@@ -149,6 +151,7 @@ def test_a_version_that_the_swift_api_restored_is_not_noncurrent(world):
     assert (world.versions(bucket), world.s3("GET", bucket, "k").body) == ([first], b"first")
 
 
+@long
 def test_incomplete_uploads_are_aborted(world):
     bucket = world.bucket(rule(abort(3), prefix("tmp/")))
     old, other = Upload(world.s3, bucket, "tmp/k"), Upload(world.s3, bucket, "k")
