@@ -20,7 +20,7 @@ from objstore.runtime.process import lock
 
 EXAMPLE = """\
 example:
-  sudo objstore service install /srv/objstore       a system service, which runs as the owner of the directory
+  objstore service install /srv/objstore            as root: a system service, which runs as the owner of the directory
   objstore service install ~/cluster                a service of your own user (systemctl --user)
 
 The command writes the unit and prints the commands that start it. Run it again after you move objstore or DIR.
