@@ -74,6 +74,23 @@ def test_public_levels_replace_other_public_grants_and_keep_private_ones(command
     assert s3("GET", f"/{bucket}/a", user="member") == (200, b"a")
 
 
+def test_public_no_reports_the_access_that_remains(commands, s3, bucket):
+    assert f"{bucket}: objects" not in commands("bucket", "set", bucket, "--public", "no")[2]
+    statement = {"Sid": "Office", "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"}
+    statement |= {"Resource": f"arn:aws:s3:::{bucket}/*", "Condition": {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}}
+    s3("PUT", f"/{bucket}?policy", json.dumps({"Version": "2012-10-17", "Statement": [statement]}).encode())
+    s3("PUT", f"/{bucket}/a", b"a")
+    everyone = '<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="Group"><URI>'
+    everyone += "http://acs.amazonaws.com/groups/global/AllUsers</URI></Grantee>"
+    grant = f"<Grant>{everyone}<Permission>READ</Permission></Grant></AccessControlList>".encode()
+    acl = s3("GET", f"/{bucket}/a?acl")[1].replace(b"</AccessControlList>", grant)
+    assert s3("PUT", f"/{bucket}/a?acl", acl)[0] == 200
+    commands.ok("temp-url", f"{bucket}/a", "--make-key")
+    code, _, error = commands("bucket", "set", bucket, "--public", "no")
+    assert code == 0 and s3("GET", f"/{bucket}/a", user=None)[0] == 200
+    assert all(part in error for part in ("IgnorePublicAcls=true", "Office", "temporary URLs"))
+
+
 def test_segments_of_large_files_follow_the_public_level(commands, s3, bucket, tmp_path):
     (tmp_path / "big").write_bytes(b"x" * 1_200_000)
     commands.ok("bucket", "set", bucket, "--public")

@@ -8,6 +8,7 @@ removes those other grants to everyone. Statements and ACL entries for particula
 from __future__ import annotations
 
 import json
+import shlex
 from typing import Any
 
 from objstore.admin.buckets.s3_client import S3Client, response_document
@@ -51,6 +52,36 @@ def write_level(s3: S3Client, bucket: str, level: str) -> None:
     _remove_group_grants(s3, bucket)
     # `objstore cp` keeps the data of large files in a container that the bucket's policy does not cover.
     _set_referrers(s3.account, segments_container(bucket), () if level == "no" else (f"{REFERRER}*",))
+
+
+def remaining_access(s3: S3Client, bucket: str) -> list[str]:
+    """Describes the access without a login that the level `no` does not end. Raises ClientError."""
+    found = []
+    if summary(s3.account, bucket).get("may_have_public_objects"):
+        block = f"--bucket {shlex.quote(bucket)} --public-access-block-configuration IgnorePublicAcls=true"
+        found.append(
+            "objects that have a public ACL of their own, if there are any, stay public; to end that, run: "
+            f"aws s3api put-public-access-block {block}"
+        )
+    policy = stored_policy(json.dumps(_policy(s3, bucket)), bucket)
+    found += [
+        f"the policy ({each.name}) still admits anonymous clients that meet its conditions"
+        for each in policy.statements
+        if each.allows and "*" in each.principals
+    ]
+    for kind, path in (("container", f"/{bucket}"), ("account", "")):
+        headers = s3.account.head(path) or {}
+        if any(headers.get(f"x-{kind}-meta-temp-url-key{suffix}") for suffix in ("", "-2")):
+            header = f"X-{kind.title()}-Meta-Temp-URL-Key"
+            found.append(f"temporary URLs that were signed with the {kind}'s key stay valid until {header} changes")
+    return found
+
+
+def summary(account: Account, bucket: str) -> dict[str, Any]:
+    """Returns the proxy's summary of a bucket. It is empty if the proxy is of an earlier release."""
+    response = account.get(f"/{bucket}", {"bucket-summary": "", "limit": "1"})
+    is_summary = "objstore.buckets" in response.headers.get("content-type", "")
+    return dict(json.loads(response.body)) if is_summary else {}
 
 
 def _policy(s3: S3Client, bucket: str) -> dict[str, Any]:

@@ -16,9 +16,12 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass
 
+from objstore.admin.buckets import public_access
+from objstore.admin.buckets.s3_client import S3Client, S3Credentials
 from objstore.authz.swift_acl import LISTINGS, REFERRER
-from objstore.cli.cluster.credentials import main_user
+from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.endpoint import endpoint
+from objstore.cli.s3_settings import s3_settings
 from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
@@ -39,6 +42,7 @@ ROLE = "buckets"
 _BUCKETS_MAX = 1000
 _ACCESS = {"": None, "public": True, "private": False}
 _PUBLIC = (f"{REFERRER}*", LISTINGS)
+_ANONYMOUS = (REFERRER, LISTINGS)
 _WAIT_S = 60.0
 _WAIT_FOR_PEERS_S = 5.0
 """A node waits only briefly, because the other nodes may be started after its own command has returned."""
@@ -130,12 +134,24 @@ class BucketCreation:
             with closing(self._session()) as session:
                 while left:
                     _ensure(Account(session), left[0])
+                    if left[0].is_public is False:
+                        self._end_public_access(Account(session), left[0].name)
                     del left[0]
         except ClientError as error:
             if isinstance(error, RequestRefused) and error.status in _PERMANENT:
                 raise CannotStart([f"--buckets: cannot create {left[0].name}: {error}"]) from None
             return str(error)
         return ""
+
+    def _end_public_access(self, account: Account, bucket: str) -> None:
+        """Removes public grants from the bucket's policy and S3 ACL. Raises ClientError or CannotStart."""
+        user = main_user(self._directory)
+        if user is None or not public_access.summary(account, bucket).get("is_public"):
+            return
+        if not s3_settings(self._directory.proxy_conf).enabled:
+            raise CannotStart([f"--buckets: {bucket} is public through S3 settings; enable the S3 API to change them"])
+        pairs = [S3Credentials(pair.id, pair.secret) for pair in pairs_of(self._directory, user) if not pair.is_chosen]
+        public_access.write_level(S3Client(account, pairs), bucket, "no")
 
     def _session(self) -> Session:
         user = main_user(self._directory)
@@ -158,7 +174,7 @@ def _ensure(account: Account, bucket: InitialBucket) -> None:
     after = (
         list(dict.fromkeys([*before, *_PUBLIC]))
         if bucket.is_public
-        else [entry for entry in before if entry not in _PUBLIC]
+        else [entry for entry in before if not entry.startswith(_ANONYMOUS)]
     )
     # A public ACL is sent even if it is unchanged, because an earlier attempt may have failed to claim the S3 name.
     if after == before and not bucket.is_public:

@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from objstore.admin.buckets.public_access import remaining_access
 from objstore.admin.buckets.removal import empty_bucket
 from objstore.admin.buckets.s3_client import S3Client, S3Refused
 from objstore.admin.buckets.settings import SETTINGS, BucketSetting
@@ -110,6 +111,9 @@ def _set(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int
             left = " and ".join(f"--{each.name}" for each in given[index:])
             advice = f"the bucket exists, but {left} could not be applied; see: objstore bucket show {bucket}"
             raise CommandError(printable(str(error)), printable(advice), code=FAILED) from None
+    if getattr(arguments, "public", None) == "no":
+        for sentence in remaining_access(s3, bucket):
+            terminal.report_problem(printable(f"{bucket}: {sentence}"))
     return _show(s3, arguments, terminal)
 
 

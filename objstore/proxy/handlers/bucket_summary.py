@@ -16,10 +16,18 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import urlencode
 
-from objstore.authz.bucket_access import BLOCK, BLOCKS, RESTRICT_PUBLIC_BUCKETS, bucket_access
+from objstore.authz.bucket_access import (
+    BLOCK,
+    BLOCKS,
+    ENFORCED,
+    IGNORE_PUBLIC_ACLS,
+    RESTRICT_PUBLIC_BUCKETS,
+    bucket_access,
+)
 from objstore.authz.check import denial, is_owner
 from objstore.authz.evaluation import is_signed_with_account_key, names_of
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
+from objstore.authz.key_tokens import is_limited
 from objstore.authz.s3_acl import owner_of
 from objstore.core.errors import DomainError
 from objstore.core.info import ContainerInfo
@@ -82,7 +90,9 @@ class BucketSummaries:
             {
                 "rights": rights,
                 "is_owner": owns,
+                "can_sign": owns and not is_limited(environ),
                 "is_public": _is_public(environ, bucket, info),
+                "may_have_public_objects": owns and _may_have_public_objects(path.container, info),
                 "is_versioned": info.keeps_versions,
                 "quota_bytes": _quota(info, "quota-bytes"),
                 "quota_count": _quota(info, "quota-count"),
@@ -184,6 +194,14 @@ def _is_public(environ: Environ, bucket: Bucket, info: ContainerInfo) -> bool:
     if access is None or access.policy is None:
         return False
     return access.policy.is_public and RESTRICT_PUBLIC_BUCKETS not in access.blocks
+
+
+def _may_have_public_objects(name: str, info: ContainerInfo) -> bool:
+    """Returns whether an object has had an ACL of its own, and a public grant in it would be in effect."""
+    access = bucket_access(info.sysmeta, name)
+    if access is None or access.ownership == ENFORCED or IGNORE_PUBLIC_ACLS in access.blocks:
+        return False
+    return access.has_object_acls
 
 
 def _quota(info: ContainerInfo, name: str) -> int | None:
