@@ -9,8 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from objstore.admin.users.owner import OWNER, set_owner_key
+from objstore.admin.users.user_file import UserError
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import scan_servers
+from objstore.middleware.auth.tempauth.access_keys import KeyPair
 from objstore.testing import StoreStartError, temporary_store
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, is_alive, objstore, until
@@ -73,6 +76,34 @@ def test_a_restart_applies_only_what_has_changed(tmp_path):
     finally:
         objstore("down", root)
         block.release()
+
+
+def test_an_ordinary_user_does_not_become_the_owner(tmp_path):
+    assert objstore("init", tmp_path / "c", "--dev", "--port", 0)[0] == 0
+    assert objstore("user", "add", tmp_path / "c", "admin:owner", "--read", "photos")[0] == 0
+    with pytest.raises(UserError, match="admin:owner exists"):
+        set_owner_key(ClusterDirectory(tmp_path / "c"), KeyPair.chosen("abc", OWNER, "12345678"), "test")
+
+
+@pytest.mark.long
+def test_private_ends_access_that_a_policy_granted(tmp_path):
+    root = tmp_path / "c"
+
+    def start(buckets):
+        # An access key with the owner's own name must not prevent the owner's login.
+        environ = {"OBJSTORE_ACCESS_KEY": OWNER, "OBJSTORE_SECRET_KEY": "12345678", "OBJSTORE_BUCKETS": buckets}
+        objstore("down", root)
+        command = [sys.executable, "-m", "objstore.cli.main", "up", root, "--dev", "--port", "0", "--detach"]
+        done = subprocess.run(command, env=environ, capture_output=True, text=True, check=True)
+        return done.stdout.split("endpoint")[1].split()[0]
+
+    try:
+        url = start("one")
+        assert objstore("bucket", "set", "one", "--public", "list", "--cluster", root, "--user", "admin:admin")[0] == 0
+        assert status(url, "/one") == 200
+        assert status(start("one:private"), "/one") == 403
+    finally:
+        objstore("down", root)
 
 
 @pytest.mark.long

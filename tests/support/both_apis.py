@@ -58,11 +58,11 @@ class Site(ProxyClient):
     system: A client below the auth filter and the gatekeeper. It bypasses all rules and sees system metadata.
     """
 
-    def __init__(self, proxy, **settings):
+    def __init__(self, proxy, users=USERS, **settings):
         app = VersionedWrites(Symlink(proxy.app, SymlinkSettings()), VersionedWritesSettings(), Limits())
         app = CopyFilter(ContainerQuotas(Slo(Dlo(app, DloSettings(), 10_000), SloSettings())), Limits())
         auth = Tempauth(
-            Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **USERS), default_key=lambda: bytes(32)
+            Staticweb(app, StaticwebSettings()), parsed(TempauthSettings, **users), default_key=lambda: bytes(32)
         )
         swift = ListingFormats(Bulk(Tempurl(auth, TempurlSettings()), BulkSettings(), 1 << 30))
         s3 = S3(swift, parsed(S3Settings, **settings))

@@ -17,12 +17,12 @@ from objstore.admin.users.user_file import NewUser, UserError, UserFile, locked
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.cluster import load_cluster
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN
-from objstore.middleware.auth.tempauth.access_keys import KeyPair, cluster_key
+from objstore.middleware.auth.tempauth.access_keys import CLUSTER_OWNER, KeyPair, cluster_key
 from objstore.middleware.auth.tempauth.users import ADMIN
 from objstore.runtime.disk.fs import Fs
 
-_ACCOUNT, _NAME = "admin", "owner"
-OWNER = f"{_ACCOUNT}:{_NAME}"
+OWNER = CLUSTER_OWNER
+_ACCOUNT, _NAME = OWNER.split(":")
 _GROUPS = (ADMIN, RESELLER_ADMIN)
 _KEY_DIGITS = 32
 
@@ -46,9 +46,14 @@ def set_owner_key(directory: ClusterDirectory, pair: KeyPair, author: str) -> No
         other = next((each for each in keys.pairs() if each.id == pair.id and not each.is_chosen), None)
         if other is not None:
             raise UserError(f"the access key {pair.id} already belongs to {other.identity}; choose another")
+        users = UserFile.open(directory.proxy_conf, Fs())
+        is_ordinary = any(each.identity == OWNER and RESELLER_ADMIN not in each.groups for each in users.users())
+        if is_ordinary and not any(each.is_chosen for each in keys.lines()):
+            # That user's access keys would gain the owner's rights.
+            raise UserError(f"the user {OWNER} exists and is not in {RESELLER_ADMIN}; remove the user or add the group")
         user = NewUser(_ACCOUNT, _NAME, _derived_key(directory, pair), _GROUPS)
         # The pair is written last, so that the next start repeats both steps after a crash between them.
-        UserFile.open(directory.proxy_conf, Fs()).put(user)
+        users.put(user)
         AccessKeyFile.open(directory, Fs()).put(pair)
     journal.note(directory, author, "up", f"OBJSTORE_ACCESS_KEY={pair.id}")
 

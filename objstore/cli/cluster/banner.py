@@ -63,7 +63,7 @@ def banner(
         yield f"  console    {endpoint(scan_server(directory.console_conf, 'console', PROXY_NODE))} (for browsers)"
     if user is not None:
         yield from _keys(user, pairs, command, where, shows_key=shows_key)
-    if has_console and not (user and RESELLER_ADMIN in user.groups):
+    if has_console and not (user and RESELLER_ADMIN in user.groups and (not pairs or pairs[0].is_owners)):
         yield from _operator(all_users(directory), command, where, shows_key=shows_key)
     if buckets:
         yield f"  buckets    {_bucket_names(buckets, is_pending=directory.buckets_pending.exists())}"

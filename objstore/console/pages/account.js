@@ -25,8 +25,8 @@ import { RequestError, fetchOk } from "./requests.js";
 /**
  * A bucket's main settings, and the user's rights in it: "list", "read", "write" and "delete".
  *
- * @typedef {{rights: string[], is_owner: boolean, is_public: boolean, is_versioned: boolean, quota_bytes: number | null,
- *     quota_count: number | null}} Summary
+ * @typedef {{rights: string[], is_owner: boolean, can_sign: boolean, is_public: boolean, is_versioned: boolean,
+ *     quota_bytes: number | null, quota_count: number | null}} Summary
  */
 
 const SESSION = "objstore.session";

@@ -20,10 +20,10 @@ const KEPT_MS = 60000;
  * @param {Account} account
  * @param {string} bucket
  * @param {ObjectRow} row
- * @param {boolean} isOwner only an owner can sign a temporary URL, with which the browser streams the object to a file
+ * @param {boolean} canSign whether the session can sign a temporary URL, with which the browser streams the object to a file
  */
-export async function downloadObject(account, bucket, row, isOwner) {
-    if (isOwner) {
+export async function downloadObject(account, bucket, row, canSign) {
+    if (canSign) {
         location.assign(await account.link(bucket, row.name)); // The response is an attachment, so the page stays.
         return;
     }

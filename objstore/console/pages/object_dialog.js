@@ -36,12 +36,12 @@ export function openObject(account, container, row, may, { remove, changed }) {
     const preview = element("div", { class: "preview" });
     const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
     const versions = element("section", { hidden: true });
-    const download = () => attempt(() => downloadObject(account, container, row, may.own));
+    const download = () => attempt(() => downloadObject(account, container, row, may.sign));
     const footer = element(
         "footer",
         {},
         element("button", { type: "button", hidden: !may.remove, click: () => (dialog.close(), remove()) }, icon("remove"), "Delete"),
-        element("button", { type: "button", hidden: !may.own, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
+        element("button", { type: "button", hidden: !may.sign, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
         element("button", { type: "button", class: "main", click: download }, icon("download"), "Download"),
     );
     const name = element("p", {}, nameOf(row.name, "whole"));
@@ -75,7 +75,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
     }
 
     void attempt(async () => {
-        preview.replaceChildren(...(await previewOf(account, container, row, may.own)));
+        preview.replaceChildren(...(await previewOf(account, container, row, may.sign)));
     });
     void attempt(async () => {
         const { metadata, deletedAt } = await account.metadata(container, row.name);
@@ -131,23 +131,23 @@ function versionItem(version, restore) {
  * @param {import("./account.js").Account} account
  * @param {string} container
  * @param {ObjectRow} row
- * @param {boolean} isOwner only an owner can sign the temporary URL that players and frames need
+ * @param {boolean} canSign whether the session can sign the temporary URL that players and frames need
  * @returns {Promise<HTMLElement[]>}
  */
-async function previewOf(account, container, row, isOwner) {
+async function previewOf(account, container, row, canSign) {
     if (row.bytes === 0) {
         return [];
     }
     if (PICTURES.test(row.content_type) && row.bytes <= PICTURE_BYTES_MAX) {
-        const src = isOwner ? `${await account.link(container, row.name)}&inline` : await dataUrl(await account.content(container, row.name));
+        const src = canSign ? `${await account.link(container, row.name)}&inline` : await dataUrl(await account.content(container, row.name));
         return [element("img", { alt: "Preview", src })];
     }
     const [, player] = row.content_type.match(/^(audio|video)\//) ?? [];
-    if (isOwner && (player === "audio" || player === "video")) {
+    if (canSign && (player === "audio" || player === "video")) {
         // Preload only the metadata. The content is fetched in ranges during playback.
         return [element(player, { controls: true, preload: "metadata", "aria-label": "Preview", src: `${await account.link(container, row.name)}&inline` })];
     }
-    if (isOwner && /^application\/pdf\b/.test(row.content_type)) {
+    if (canSign && /^application\/pdf\b/.test(row.content_type)) {
         return [element("iframe", { title: "Preview", src: `${await account.link(container, row.name)}&inline` })];
     }
     if (TEXTS.test(row.content_type)) {

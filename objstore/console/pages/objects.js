@@ -19,7 +19,7 @@ import { chosenFiles, droppedFiles } from "./uploads.js";
 
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
 /** @typedef {import("./account.js").FolderRow} FolderRow */
-/** @typedef {{own: boolean, write: boolean, remove: boolean}} Abilities the actions that the view offers */
+/** @typedef {{own: boolean, sign: boolean, write: boolean, remove: boolean}} Abilities the actions that the view offers */
 
 const PAGE_ROWS = 1000;
 const PAUSE_MS = 200;
@@ -48,7 +48,7 @@ export function objectsView(account, uploads, container, folder) {
     const selection = new Selection(() => list.rows, showSelection);
     const badges = element("span", { class: "badges" });
     /** @type {Abilities} */
-    const may = { own: false, write: true, remove: true };
+    const may = { own: false, sign: false, write: true, remove: true };
     const described = describe();
     let timer = 0;
 
@@ -76,7 +76,7 @@ export function objectsView(account, uploads, container, folder) {
         if (summary) {
             // Without the right to read every object, a policy may still grant rights to some, so nothing is hidden.
             const has = (/** @type {string} */ right) => summary.is_owner || summary.rights.includes(right) || !summary.rights.includes("read");
-            Object.assign(may, { own: summary.is_owner, write: has("write"), remove: has("delete") });
+            Object.assign(may, { own: summary.is_owner, sign: summary.can_sign, write: has("write"), remove: has("delete") });
             badges.replaceChildren(...badgesOf(summary));
         }
         ofBucket.hidden = !may.own;
@@ -173,7 +173,7 @@ export function objectsView(account, uploads, container, folder) {
 
     function downloadSelected() {
         const [first, ...others] = selection.rows;
-        return others.length === 0 && "name" in first ? downloadObject(account, container, first, may.own) : downloadArchive(account, container, folder, selection.rows);
+        return others.length === 0 && "name" in first ? downloadObject(account, container, first, may.sign) : downloadArchive(account, container, folder, selection.rows);
     }
 
     function refresh() {

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objstore.authz import swift_acl
+from objstore.authz import key_tokens, swift_acl
 from objstore.authz.bucket_grants import READ, WRITE, allowing_grant
 from objstore.authz.check import container_acl
 from objstore.authz.reasons import (
@@ -23,9 +23,11 @@ from objstore.authz.reasons import (
 )
 from objstore.authz.request_parser import operation_of
 from objstore.core.names import ClientPath
-from objstore.http.wsgi.environ import INFO, OWNER, REMOTE_USER, S3_REQUEST, Environ
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import INFO, OWNER, REMOTE_USER, S3_REQUEST, Environ, client_path_of
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
+from objstore.middleware.auth.denial import error_page
 from objstore.middleware.auth.reseller import ResellerPrefixes
 
 RESELLER_ADMIN, RESELLER_READER = ".reseller_admin", ".reseller_reader"
@@ -43,7 +45,14 @@ class TempauthAccess:
 
     def authorize(self, request: Request) -> Response | None:
         """Returns None to allow the request, or a response that denies it. Sets OWNER."""
-        return self._prefixes.authorize(request, self._grant_reason)
+        environ = request.environ
+        denied = self._prefixes.authorize(request, self._grant_reason)
+        if denied is None and key_tokens.is_limited(environ):
+            path = client_path_of(environ)
+            if path is not None and key_tokens.is_beyond_s3(environ, path):
+                environ[OWNER] = False
+                return error_page(environ, HTTPStatus.FORBIDDEN, key_tokens.REFUSAL)
+        return denied
 
     def _grant_reason(self, request: Request, path: ClientPath, prefix: str) -> AccessReason | None:
         environ = request.environ

@@ -34,6 +34,8 @@ from objstore.middleware.auth.tempauth.users import User
 
 KEY_LINE = "access_key_"
 CHOSEN_LINE = "owner_key"
+CLUSTER_OWNER = "admin:owner"
+"""The user that `objstore up` creates for the person who runs the cluster."""
 _CHOSEN_ID_MIN, _CHOSEN_SECRET_MIN = 3, 8
 """The minimum lengths in bytes, which are those of MinIO."""
 _CHOSEN_MAX = 1024
@@ -56,6 +58,7 @@ class KeyPair:
     secret: Empty if the pair was revoked.
     until_s: The expiry in Unix seconds, or None if the pair never expires.
     is_chosen: True for the pair that the operator chose.
+    is_default: True for the pair that is derived from the user's key.
     """
 
     id: str
@@ -64,6 +67,7 @@ class KeyPair:
     until_s: int | None = None
     name: str = ""
     is_chosen: bool = False
+    is_default: bool = field(default=False, compare=False)
 
     @property
     def option(self) -> str:
@@ -89,6 +93,11 @@ class KeyPair:
     @property
     def is_revoked(self) -> bool:
         return not self.secret
+
+    @property
+    def is_owners(self) -> bool:
+        """Whether this is a pair that `objstore up` prints: the chosen pair, or the owner's default pair."""
+        return self.is_chosen or (self.is_default and self.identity == CLUSTER_OWNER)
 
     def is_valid(self, now_s: float) -> bool:
         return not self.is_revoked and (self.until_s is None or now_s < self.until_s)
@@ -205,7 +214,7 @@ def default_pair(key: bytes, user: User) -> KeyPair:
         text = f"objstore access key, {purpose}\0{user.identity}\0{user.key}"
         return hmac.digest(key, text.encode("utf-8", "surrogateescape"), "sha256")
 
-    return KeyPair(_id_of(digest("id")), user.identity, _secret_of(digest("secret")), name="default")
+    return KeyPair(_id_of(digest("id")), user.identity, _secret_of(digest("secret")), name="default", is_default=True)
 
 
 def session_key(key: bytes, pair_id: str, secret: str) -> bytes:

@@ -7,8 +7,8 @@ it knows the applicable ACL.
 The user that a token names is looked up in the current configuration. Removing the user or changing their key
 invalidates the token immediately, and groups are never read from the token.
 
-The id and the secret of an access key can take the place of the user and the key. Such a token has the rights of the
-key's user, and it becomes invalid when the access key is revoked, changed or expires.
+The id and the secret of an access key can take the place of the user and the key. Such a token becomes invalid when the
+access key is revoked, changed or expires. Unless the key is the cluster owner's, authz/key_tokens.py limits the token.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ import hmac
 import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any
 
-from objstore.authz import swift_acl
+from objstore.authz import key_tokens, swift_acl
 from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDirectoryUnavailable
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
@@ -50,7 +50,7 @@ from objstore.http.wsgi.hooks import CorsService
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.middleware.auth.denial import claim, error_page, refusal, revoke_override, unauthorized
-from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, TempauthAccess
+from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, RESELLER_READER, TempauthAccess
 from objstore.middleware.auth.tempauth.access_keys import KeyPair, KeyPairs, cluster_key, session_key
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.throttle import LoginThrottle
@@ -62,7 +62,7 @@ from objstore.middleware.auth.tempauth.tokens import (
     bound_access_key,
     claims_of,
 )
-from objstore.middleware.auth.tempauth.users import LiveSection, SectionSource, User, UserStore
+from objstore.middleware.auth.tempauth.users import ADMIN, LiveSection, SectionSource, User, UserStore
 
 _ACCESS_CONTROL = "HTTP_X_ACCOUNT_ACCESS_CONTROL"
 _REMOVE_ACCESS_CONTROL = "HTTP_X_REMOVE_ACCOUNT_ACCESS_CONTROL"
@@ -169,6 +169,8 @@ class Tempauth:
             if groups is None:
                 return refusal(environ)(environ, start_response)
             self._identify(environ, groups)
+            if key_tokens.is_limited(environ):
+                start_response = _without_secrets(start_response)
         claim(environ, self._access.authorize)
         if _ACCESS_CONTROL in environ or _REMOVE_ACCESS_CONTROL in environ:
             try:
@@ -251,15 +253,23 @@ class Tempauth:
             return None
         if not claims.binding or hmac.compare_digest(claims.binding, member.user.binding):
             return member.groups
-        return member.groups if self._has_valid_access_key(claims, now) else None
+        pair = self._valid_access_key(claims, now)
+        if pair is None:
+            return None
+        return member.groups if pair.is_owners else self._limited_groups(member.user)
 
-    def _has_valid_access_key(self, claims: TokenClaims, now: float) -> bool:
-        """Returns whether the token was issued for an access key that is still valid, with the same secret."""
+    def _limited_groups(self, user: User) -> str:
+        """Returns the groups of a limited token. A reseller administrator keeps only the user's own account."""
+        groups = (ADMIN if group == RESELLER_ADMIN else group for group in user.groups if group != RESELLER_READER)
+        return replace(user, groups=(*groups, key_tokens.LIMITED)).granted(self._prefixes)
+
+    def _valid_access_key(self, claims: TokenClaims, now: float) -> KeyPair | None:
+        """Returns the access key for which the token was issued, if it is still valid and has the same secret."""
         key_id = bound_access_key(claims.binding)
         pair = None if key_id is None else self._pairs.find(key_id)
         if pair is None or not pair.is_valid(now) or pair.identity != claims.identity:
-            return False
-        return hmac.compare_digest(claims.binding, access_key_binding(pair.id, pair.secret))
+            return None
+        return pair if hmac.compare_digest(claims.binding, access_key_binding(pair.id, pair.secret)) else None
 
     def _member(self, identity: str, *, fresh: bool = False) -> _Member | None:
         """Returns the user with this account:user identity, or None. Raises UserDirectoryUnavailable."""
@@ -345,7 +355,8 @@ class Tempauth:
             account, colon, user = name.partition(":")
             realm = [account] if colon else ["unknown"]
             pair = self._pairs.find(text_of(name)) if _is_text(name) else None
-            if pair is not None:
+            # A chosen access key may have the name of a user, who must still be able to log in.
+            if pair is not None and (not colon or _is_secret_of(pair, key)):
                 return self._issue_for_access_key(environ, pair, key) or unauthorized(environ, realm)
         elif version == "v1" and rest.count("/") == 1 and rest.endswith("/auth"):
             account = rest.removesuffix("/auth")
@@ -364,11 +375,14 @@ class Tempauth:
         """Returns a token that is bound to the access key, or None. Failures are throttled together with wrong keys."""
         caller = environ.get("REMOTE_ADDR") or ""
         self._throttle.wait(caller)
-        matches = hmac.compare_digest(pair.secret.encode(), secret.encode("latin-1", "replace"))
-        member = self._member(pair.identity, fresh=True) if matches and pair.is_valid(self._now()) else None
+        is_valid = _is_secret_of(pair, secret) and pair.is_valid(self._now())
+        member = self._member(pair.identity, fresh=True) if is_valid else None
         if member is None:
             self._throttle.failed(caller)
             return None
+        if not pair.is_owners:
+            # A proxy of Swift that has the token key takes the groups from the token.
+            member = _Member(member.user, self._limited_groups(member.user))
         response = self._token_response(environ, member, access_key_binding(pair.id, pair.secret))
         response.headers[_USER_HEADER] = quoted(member.user.identity)
         if pair.until_s is not None:
@@ -416,6 +430,17 @@ class Tempauth:
         host = environ.get("HTTP_HOST") or f"{environ.get('SERVER_NAME', 'localhost')}:{environ.get('SERVER_PORT', 80)}"
         url = user.storage_url or f"$HOST/v1/{quoted(self._prefixes[0] + user.account)}"
         return url.replace("$HOST", f"{scheme}://{host}")
+
+
+def _is_secret_of(pair: KeyPair, wsgi_secret: str) -> bool:
+    return hmac.compare_digest(pair.secret.encode(), wsgi_secret.encode("latin-1", "replace"))
+
+
+def _without_secrets(start_response: StartResponse) -> StartResponse:
+    def start(status: str, headers: list[tuple[str, str]], *exc_info: Any) -> Any:
+        return start_response(status, key_tokens.without_secrets(headers), *exc_info)
+
+    return start
 
 
 def _is_text(wsgi_text: str) -> bool:

@@ -2,6 +2,8 @@
 
 import pytest
 
+from objstore.http.wsgi.environ import RESELLER
+from objstore.middleware.auth.tempauth.access_keys import default_pair
 from objstore.middleware.auth.tempauth.filter import Tempauth
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.throttle import LoginThrottle
@@ -19,6 +21,12 @@ def auth(line, throttle=None):
     settings, problems = TempauthSettings.from_pairs(options)
     assert not problems
     return Tempauth(RecordingApp(), settings, default_key=lambda: bytes(32), now=lambda: NOW_S, throttle=throttle)
+
+
+def default_of(account, name):
+    (user,) = TempauthSettings.from_pairs({f"user_{account}_{name}": "key"})[0].users().values()
+    pair = default_pair(bytes(32), user)
+    return pair.id, pair.secret
 
 
 def log_in(app, name="KEY1", secret=SECRET):
@@ -59,3 +67,36 @@ def test_wrong_secrets_and_wrong_keys_share_the_throttle():
     assert delays == []
     assert log_in(app).status == 200
     assert len(delays) == 1
+
+
+@pytest.mark.parametrize(
+    ("name", "secret", "is_administrator"),
+    [
+        ("test:root", "key", True),
+        ("test:root", "chosen secret", True),
+        (*default_of("admin", "owner"), True),
+        (*default_of("test", "root"), False),
+        ("ROOTKEY", SECRET, False),
+        ("OWNERKEY", SECRET, False),
+    ],
+    ids=["user", "chosen key with a user's name", "owner's default key", "default key", "added key", "owner's added"],
+)
+def test_only_the_owners_access_key_administers_the_cluster(name, secret, is_administrator):
+    options = {
+        "user_test_root": "key .reseller_admin",
+        "user_admin_owner": "key .admin .reseller_admin",
+        "access_key_ROOTKEY": f"test:root {SECRET}",
+        "access_key_OWNERKEY": f"admin:owner {SECRET}",
+        "owner_key": "admin:owner test:root chosen%20secret",
+    }
+    seen = {}
+
+    def inner(environ, start_response):
+        seen.update(environ)
+        start_response("204 No Content", [])
+        return []
+
+    app = Tempauth(inner, TempauthSettings.from_pairs(options)[0], default_key=lambda: bytes(32))
+    token = log_in(app, name, secret).headers["x-auth-token"]
+    assert call(app, "GET", "/v1/AUTH_other", {"X-Auth-Token": token}).status == 204
+    assert seen.get(RESELLER, False) == is_administrator
