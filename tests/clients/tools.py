@@ -56,7 +56,7 @@ def python_with(client: str) -> Path:
         python = str(folder / "bin" / "python")
         run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", str(requirements)])
 
-    return _installed(client, requirements.read_bytes(), pip_install) / "bin" / "python"
+    return installed(client, requirements.read_bytes(), pip_install) / "bin" / "python"
 
 
 def javascript_sdk() -> tuple[Path, Path]:
@@ -74,20 +74,20 @@ def javascript_sdk() -> tuple[Path, Path]:
         options = ["--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"]
         run([str(found["npm"]), "ci", "--prefix", str(folder), *options])
 
-    return found["node"], _installed("javascript", lock.read_bytes(), npm_install) / "node_modules"
+    return found["node"], installed("javascript", lock.read_bytes(), npm_install) / "node_modules"
 
 
 def s5cmd() -> Path:
     """conda-forge's build, since Debian 12 has none; without micromamba, the one in PATH. Raises ToolsMissing."""
-    return _from_conda_forge("s5cmd", S5CMD)
+    return from_conda_forge("s5cmd", S5CMD)
 
 
 def helm() -> Path:
     """conda-forge's build, since Debian has none; without micromamba, the one in PATH. Raises ToolsMissing."""
-    return _from_conda_forge("helm", HELM)
+    return from_conda_forge("helm", HELM)
 
 
-def _from_conda_forge(program: str, package: str) -> Path:
+def from_conda_forge(program: str, package: str) -> Path:
     micromamba = shutil.which("micromamba")
     if micromamba is None:
         if (found := shutil.which(program)) is None:
@@ -97,7 +97,7 @@ def _from_conda_forge(program: str, package: str) -> Path:
     def conda_install(folder: Path) -> None:
         run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", package])
 
-    return _installed(program, package.encode(), conda_install) / "bin" / program
+    return installed(program, package.encode(), conda_install) / "bin" / program
 
 
 def hadoop() -> tuple[Path, str]:
@@ -111,10 +111,10 @@ def hadoop() -> tuple[Path, str]:
         copy = shutil.copy(pom, folder)
         run([str(found["mvn"]), "-B", "-q", "--strict-checksums", "-f", str(copy), *options, _MAVEN_CLASSPATH])
 
-    return found["java"], (_installed("hadoop", pom.read_bytes(), maven_install) / "classpath.txt").read_text()
+    return found["java"], (installed("hadoop", pom.read_bytes(), maven_install) / "classpath.txt").read_text()
 
 
-def _installed(name: str, pins: bytes, install_into: Callable[[Path], None]) -> Path:
+def installed(name: str, pins: bytes, install_into: Callable[[Path], None]) -> Path:
     """The folder of a client in the cache. install_into creates it anew unless it was installed from the same pins."""
     folder = cache_directory() / name
     record = folder / "installed.txt"

@@ -1,0 +1,113 @@
+"""Runs the commands of the README's first screen and of doc/coming-from-minio.md, as they are written.
+
+They run in a network namespace and with a home directory of their own, so the pages' ports and paths are free.
+"""
+
+import os
+import re
+import subprocess
+import sys
+import textwrap
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.clients import tools
+from tests.support.cluster import objstore, until
+from tests.support.namespaces import Network, why_not
+from tests.support.packages import programs
+
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
+ROOT = Path(__file__).parents[2]
+COMMANDS_S = 300.0
+MINIO = "minio-server=2025.01.20.14.49.07"
+MC = "minio-client=2025.08.13.08.35.41"
+
+
+def command_blocks(page):
+    """Returns the indented blocks of a page, grouped by the heading of their section. The first heading is ""."""
+    parts = re.split(r"^## (.*)\n", (ROOT / page).read_text(), flags=re.MULTILINE)
+    return {
+        heading: [textwrap.dedent(block) for block in re.findall(r"(?<=\n\n)(?:    .*\n)+", f"\n{text}")]
+        for heading, text in zip(["", *parts[1::2]], parts[::2], strict=True)
+    }
+
+
+class Machine:
+    """A machine with no other network than its own. `path` has the directories of its programs."""
+
+    def __init__(self, home, stack):
+        self.home = home
+        self.path = [Path(sys.executable).parent, Path("/usr/bin"), Path("/bin"), Path("/usr/sbin")]
+        self._stack = stack
+        self._within = stack.enter_context(Network(["machine"])).within("machine")
+        stack.callback(objstore, "down", home / "objstore-data")
+
+    def run(self, script):
+        """Runs a script in the checkout, stopping at the first error, and returns its output."""
+        done = subprocess.run(**self._options(script), capture_output=True, timeout=COMMANDS_S)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def start(self, command):
+        """Starts a command that stays in the foreground, and returns its process and the file with its output."""
+        output = self.home / "foreground.log"
+        with output.open("w") as file:
+            process = self._stack.enter_context(
+                subprocess.Popen(**self._options(f"exec {command}"), stdout=file, stderr=file)
+            )
+        self._stack.callback(process.terminate)
+        return process, output
+
+    def _options(self, script):
+        environ = {"HOME": str(self.home), "PATH": os.pathsep.join(map(str, self.path)), "LANG": "C.UTF-8"}
+        environ |= {"AWS_EC2_METADATA_DISABLED": "true", "MINIO_UPDATE": "off", "MC_UPDATE": "off"}
+        environ |= {"PYTHONPYCACHEPREFIX": sys.pycache_prefix or ""}
+        arguments = [*self._within, "bash", "-euc", script]
+        return {"args": arguments, "cwd": ROOT, "env": environ, "stdin": subprocess.DEVNULL, "text": True}
+
+
+@pytest.fixture
+def machine(tmp_path):
+    if reason := why_not():
+        pytest.skip(reason)
+    with ExitStack() as stack:
+        yield Machine(tmp_path, stack)
+
+
+def test_the_first_screen_of_the_readme_uploads_a_file(machine):
+    machine.path.insert(1, tools.python_with("s3").parent)
+    blocks = command_blocks("README.md")
+    start, tests = blocks[""][0].splitlines()
+    assert tests.startswith("./bin/runtests ")
+    process, output = machine.start(start)
+    until(lambda: "Show the settings" in output.read_text() or process.poll() is not None, "the banner")
+    assert process.poll() is None, output.read_text()
+    printed = machine.run("".join(blocks["The first upload"]))
+    assert re.search(r"^README\.md$", printed, re.MULTILINE) and "Health: OK" in printed
+    assert process.wait(COMMANDS_S) == 0
+
+
+def test_coming_from_minio_moves_a_bucket_and_takes_over_the_port(machine):
+    programs({"curl": "curl"})
+    machine.path[1:1] = [tools.from_conda_forge("minio", MINIO).parent, tools.from_conda_forge("mc", MC).parent]
+    body = os.urandom(20_000_000)
+    (machine.home / "cat.jpg").write_bytes(body)
+    minio, output = machine.start("minio server ~/minio --address 127.0.0.1:9000 --console-address 127.0.0.1:9001")
+    until(lambda: "API: " in output.read_text(), "MinIO")
+    machine.run("""
+        export MC_HOST_before=http://minioadmin:minioadmin@127.0.0.1:9000
+        mc ready before
+        mc mb before/photos
+        mc cp --attr 'Animal=cat' ~/cat.jpg before/photos/2024/cat.jpg
+    """)
+
+    *before, last = [block for blocks in command_blocks("doc/coming-from-minio.md").values() for block in blocks]
+    assert "objstore down" in last
+    stop_minio = f"kill {minio.pid}; while curl --silent --output /dev/null http://127.0.0.1:9000/; do :; done\n"
+    check = "mc stat old/photos/2024/cat.jpg; curl --fail -o ~/back.jpg http://127.0.0.1:9000/photos/2024/cat.jpg\n"
+    printed = machine.run("".join([*before, stop_minio, last, check, "objstore bucket show photos"]))
+    assert (machine.home / "back.jpg").read_bytes() == body
+    assert re.search(r"X-Amz-Meta-Animal *: cat", printed) and re.search(r"Content-Type *: image/jpeg", printed)
+    assert "10 GiB" in printed
