@@ -40,4 +40,18 @@ def deletion_refusal(services: Services, request: Request, root: str, info: Cont
     place = services.container_place(*root.split("/"))
     report = BackendRequest("PUT", place.path, [*headers, ("Content-Length", str(len(body)))], body)
     write = services.write(place, plan_without_targets(report), use_replication=uses_replication(request.environ))
-    return None if is_success(write.status) else HTTPStatus.SERVICE_UNAVAILABLE
+    if is_success(write.status) or _are_counts_zero(ShardReads(services, request, root, info.policy_index), root):
+        return None
+    return HTTPStatus.SERVICE_UNAVAILABLE
+
+
+def _are_counts_zero(reads: ShardReads, root: str) -> bool:
+    """Reads the root's counts again, as a repeated DELETE would.
+
+    While a replica moves, a new primary that lacks the database rejects the correction. The correction can then miss
+    its quorum although every replica that reads rely on has applied it.
+    """
+    try:
+        return not any(item.object_count for item in reads.ranges(root))
+    except ShardUnavailable:
+        return False
