@@ -24,7 +24,7 @@ COMMANDS = {
     "up": "start the cluster in a directory, creating it if necessary, and run until Ctrl-C",
     "init": "create a cluster's directory without starting it",
     "join": "add this machine to a cluster as a node, using a join token",
-    "status": "show the health of a running cluster, its processes and its daemons",
+    "status": "show the health, the capacity, the nodes and the drives of a running cluster",
     "ready": "exit with 0 if the local proxy can store data, for health checks and scripts",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
@@ -34,8 +34,10 @@ COMMANDS = {
     "node": "stop, start, drain or remove a node; issue join tokens",
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
+    "traffic": "show or change the authentication and encryption of the traffic between servers",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",
+    "bucket": "create, list and remove buckets; set their quota, versioning and public access",
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
     "rm": "delete objects, or containers with all their contents",
@@ -47,9 +49,13 @@ COMMANDS = {
     "access": "show a user's permissions on a container or an object, and the rule behind each",
     "share": "grant, list and revoke access to a container for other users or the public",
 }
-_OBJECT_COMMANDS = frozenset({"ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"})
+_OBJECT_COMMANDS = frozenset(
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"}
+)
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
+_SUBCOMMANDS = {"bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket"}
+"""Actions of a command that have options of their own. Their modules are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""
 _EPILOG = """\
@@ -71,10 +77,12 @@ def main(
     argv = list(sys.argv[1:] if argv is None else argv)
     if not argv or argv[0] not in COMMANDS:
         return _usage(argv, terminal)
+    if " ".join(argv[:2]) in _SUBCOMMANDS:
+        argv[:2] = [" ".join(argv[:2])]
     command = importlib.import_module(_module_of(argv[0]))
     parser = argparse.ArgumentParser(
         prog=f"objstore {argv[0]}",
-        description=COMMANDS[argv[0]],
+        description=(COMMANDS | _SUBCOMMANDS)[argv[0]],
         epilog=command.EXAMPLE,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         add_help=argv[0] not in _OWN_HELP,
@@ -107,6 +115,8 @@ def run_command(run: Callable[[], int], terminal: Terminal) -> int:
 
 
 def _module_of(command: str) -> str:
+    if command in _SUBCOMMANDS:
+        return f"objstore.cli.objects.{command.replace(' ', '_')}"
     if command == "doctor":
         return "objstore.cli.doctor.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"

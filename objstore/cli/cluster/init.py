@@ -109,6 +109,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="PORT",
         help="first port of the storage servers (default: %(default)s, or any free ports with --port 0 or --dev)",
     )
+    plan.add_argument("--encrypt-traffic", action="store_true", help="encrypt the traffic between servers with TLS")
     plan.add_argument(
         "--policy",
         type=_policy,
@@ -203,6 +204,11 @@ def make(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
         raise CommandError(str(error)) from None
 
 
+def plan_of_node(arguments: argparse.Namespace) -> InitPlan:
+    """Returns the options of a node that has peers. The plan's `ip` is "" unless --bind was given."""
+    return _plan(arguments, arguments.bind)
+
+
 def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
     """Returns the arguments with the defaults that --port 0, --drives and --dev imply for other options."""
     implied: dict[str, object] = {} if arguments.port else {"node_port": 0}
@@ -227,6 +233,7 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
         proxy_workers=arguments.proxy_workers,
         base_port=arguments.node_port,
         policies=tuple(policies),
+        encrypts_traffic=arguments.encrypt_traffic,
     )
 
 

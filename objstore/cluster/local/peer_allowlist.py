@@ -1,12 +1,12 @@
 """The allowlist of addresses that may connect to a storage server.
 
-The backend protocol has no authentication, so only the cluster must be able to reach a storage server's port. The
+It applies to callers that do not prove the cluster key, in the traffic modes that admit them (core/traffic.py). The
 allowlist has the addresses in the rings and in the members file, this machine's own, and those in admit_hosts. A proxy
 on a machine that is in neither file, including a proxy of Swift, must be listed in admit_hosts.
 
-The server checks each accepted connection before it reads from it. A new node is allowed within a second or two after
-its ring arrives, and a node that has left the rings is refused after fifteen seconds. If a ring cannot be read, its
-previous addresses stay allowed.
+In the mode open, the server checks each connection before it reads from it.
+A new node is allowed within a second or two after its ring arrives, and a node that has left the rings is refused after
+fifteen seconds. If a ring cannot be read, its previous addresses stay allowed.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.net.interfaces import local_addresses
+from objstore.runtime.net.listen import Address
 
 CHECK_INTERVAL_S = 15.0
 """Interval between checks of the ring files while allowed addresses connect."""
@@ -63,6 +64,7 @@ class PeerAllowlist:
         self._clock = clock or SystemClock()
         self._own = own
         self._later = later
+        self._hosts_by_file: dict[str, set[str]] = {}
         self._by_file: dict[str, frozenset[str]] = {}
         self._signatures: dict[str, tuple[int, ...]] = {}
         self._local: frozenset[str] = frozenset()
@@ -141,20 +143,17 @@ class PeerAllowlist:
                 continue
             self._signatures[name] = signature
             try:
-                self._by_file[name] = frozenset(self._addresses_in(path))
+                self._hosts_by_file[name] = _hosts_in(path)
             except (RingFileError, MembersError) as error:
                 self._problems.append(str(error))
         for name in self._by_file.keys() - present.keys():
             # A file may be missing briefly while it is replaced by hand, so its addresses stay until it is read again.
             self._signatures.pop(name, None)
+        # Names are resolved at every reload, because a node may have returned with another address.
+        for name, hosts in self._hosts_by_file.items():
+            self._by_file[name] = frozenset(self._addresses_of(hosts, self._swift_dir / name))
 
-    def _addresses_in(self, path: Path) -> Iterator[str]:
-        """Yields the addresses in a ring or in the members file. A node that runs only a proxy is in no ring."""
-        if path.name.endswith(RING_SUFFIX):
-            hosts = ring_hosts(load(path))
-        else:
-            found = members.read(path.parent)
-            hosts = set() if found is None else set(found.addresses())
+    def _addresses_of(self, hosts: set[str], path: Path) -> Iterator[str]:
         for host in sorted(hosts):
             try:
                 yield from _resolved(host)
@@ -208,6 +207,20 @@ def ring_hosts(ring: Ring) -> set[str]:
     return {host for device in ring.devices if device is not None for host in (device.ip, device.replication_ip)}
 
 
+def foreign_hosts(swift_dir: Path, known: Iterable[Address]) -> set[str]:
+    """Returns the hosts of the devices in a directory's rings that are at none of the known servers' addresses.
+
+    Raises RingFileError.
+    """
+    devices = [device for path in swift_dir.glob(f"*{RING_SUFFIX}") for device in load(path).devices if device]
+    addresses = set(known)
+    everywhere = {port for host, port in addresses if host in ("0.0.0.0", "::")}
+    if everywhere:
+        addresses |= {(host, port) for host in local_addresses() for port in everywhere}
+    foreign = [device for device in devices if (device.ip, device.port) not in addresses]
+    return {host for device in foreign for host in (device.ip, device.replication_ip)}
+
+
 def plain_address(peer: str) -> str:
     """Removes the scope from an address, and converts an IPv4-mapped IPv6 address to IPv4."""
     bare = peer.partition("%")[0]
@@ -217,6 +230,14 @@ def plain_address(peer: str) -> str:
         return bare
     mapped = getattr(address, "ipv4_mapped", None)
     return str(mapped or address)
+
+
+def _hosts_in(path: Path) -> set[str]:
+    """Returns the hosts in a ring or in the members file. A node that runs only a proxy is in no ring."""
+    if path.name.endswith(RING_SUFFIX):
+        return ring_hosts(load(path))
+    found = members.read(path.parent)
+    return set() if found is None else set(found.addresses())
 
 
 def _resolved(host: str) -> set[str]:
