@@ -90,6 +90,12 @@ def value_of(environ: Mapping[str, str], name: str) -> str:
     return text
 
 
+def option_value(environ: Mapping[str, str], name: str) -> str:
+    """Returns the variable of an option as value_of() does, or "" if it holds the address of a Kubernetes service."""
+    text = value_of(environ, name)
+    return "" if _SERVICE_LINK.fullmatch(text) else text
+
+
 def _given_as_flags(parser: argparse.ArgumentParser, options: list[argparse.Action], argv: Sequence[str]) -> set[str]:
     """Parses the command line again without defaults, since a flag that repeats the default also overrides."""
     defaults = [action.default for action in options]
@@ -106,8 +112,7 @@ def _variable(action: argparse.Action, environ: Mapping[str, str]) -> tuple[str,
     """Returns the name and the value of the option's variable, or two empty strings."""
     for flag in action.option_strings:
         name = "OBJSTORE_" + flag.removeprefix("--").replace("-", "_").upper()
-        text = value_of(environ, name)
-        if text and not _SERVICE_LINK.fullmatch(text):
+        if text := option_value(environ, name):
             return name, text
     return "", ""
 

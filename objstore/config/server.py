@@ -79,6 +79,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "account.",
     )
     workers: int = setting("auto", workers, "The number of worker processes. auto starts one per CPU core.")
+    share_processes: bool = setting(
+        "no",
+        boolean,
+        "Proxy, under `objstore up`: save memory by running the proxy and the console in one process, and the servers "
+        "and daemons of each node in another. `objstore up --dev` sets it.",
+    )
     swift_dir: str = setting("/etc/swift", text, "The directory of swift.conf and the rings.")
     user: str = setting("", text, "The user to switch to after binding the port, when started as root.")
     devices: str = setting(

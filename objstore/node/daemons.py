@@ -125,10 +125,11 @@ def serve(
 
     share: This process's part of the work, if the daemon has several workers.
     """
-    refused = lower_priority([priority_of(plan.settings) for plan in wanted])
-    open_log(wanted[0].server, log_directory, worker.program.role)
-    for problem in refused:
-        _log.warning("%s", problem)
+    if not worker.is_guest:
+        refused = lower_priority([priority_of(plan.settings) for plan in wanted])
+        open_log(wanted[0].server, log_directory, worker.program.role)
+        for problem in refused:
+            _log.warning("%s", problem)
     green.patch_sockets()
     runners = [runner(plan, share) for plan in wanted]
     tasks = [green.spawn(each.run_forever, scope) for each in runners]

@@ -82,10 +82,11 @@ def programs(
 
 def serve(server: ServerFile, log_directory: Path | None, history_file: Path | None, worker: Worker) -> None:
     """Runs in the child process until the supervisor stops it. Raises CannotStart."""
-    refused = set_priority(priority_of(server.settings))
-    open_log(server, log_directory)
-    for problem in refused:
-        _log.warning("%s", problem)
+    if not worker.is_guest:
+        refused = set_priority(priority_of(server.settings))
+        open_log(server, log_directory)
+        for problem in refused:
+            _log.warning("%s", problem)
     green.patch_sockets()
     DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
     counts = request_counts.begin(server.role, server.node)

@@ -35,7 +35,8 @@ def serve(directory: ClusterDirectory, worker: Worker) -> None:
 
     An interrupted step is applied either completely or not at all (cluster/rebalance/ring_store.py).
     """
-    logs.log_to_file(directory.log_file(ROLE, worker.program.node))
+    if not worker.is_guest:
+        logs.log_to_file(directory.log_file(ROLE, worker.program.node))
     pool, steps = green.ThreadPool(1), LocalStepScheduler(directory, call_with_timeout)
     loop, watchdog = green.spawn(_run, pool, steps), spawn_watchdog()
     worker.ready()

@@ -199,7 +199,8 @@ def make(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:
     try:
         check_plan(plan)
         drives = linked_drives.prepare(arguments.drives, Fs()) if arguments.drives else ()
-        initialise(directory, replace(plan, drives=drives, has_rsync=not (drives or arguments.dev)), Fs())
+        plan = replace(plan, drives=drives, has_rsync=not (drives or arguments.dev), shares_processes=arguments.dev)
+        initialise(directory, plan, Fs())
     except (InitError, DriveError) as error:
         raise CommandError(str(error)) from None
 

@@ -12,6 +12,7 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
+from objstore.cli.environment import option_value, value_of
 from objstore.cli.terminal import FAILED, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError
@@ -46,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    path = arguments.directory or terminal.environ.get("OBJSTORE_CLUSTER", "").strip()
+    path = arguments.directory or value_of(terminal.environ, "OBJSTORE_CLUSTER")
     directory = ClusterDirectory(Path(path).expanduser().resolve()) if path else None
     deadline = time.monotonic() + arguments.wait
     while problem := _default_problem(terminal.environ) if directory is None else _directory_problem(directory):
@@ -68,7 +69,9 @@ def _seconds(text: str) -> float:
 
 
 def _default_problem(environ: Mapping[str, str]) -> str:
-    port = environ.get("OBJSTORE_PORT", "").strip() or str(ROLE_PORTS["proxy-server"])
+    port = option_value(environ, "OBJSTORE_PORT") or str(ROLE_PORTS["proxy-server"])
+    if port == "0":
+        raise CommandError("OBJSTORE_PORT=0 selects any free port; name the cluster's directory instead", code=FAILED)
     if not (port.isdecimal() and 0 < int(port) < 1 << 16):
         raise CommandError(f"OBJSTORE_PORT={port!r}: expected a port number", code=FAILED)
     address = "127.0.0.1", int(port)
@@ -139,5 +142,6 @@ def _status_problem(address: tuple[str, int], status: int, directory: str) -> st
         return ""
     where = f"the proxy at {format_address(address)}"
     if status == 503:
-        return f"{where} cannot store data, or is disabled by disable_path; see: objstore status {directory}"
+        cause = "cannot store data, has yet to create the buckets of --buckets, or is disabled by disable_path"
+        return f"{where} {cause}; see: objstore status {directory}"
     return f"{where} returned {status} for /health/ready; check that its pipeline has the healthcheck filter"

@@ -9,7 +9,7 @@ import os
 import shlex
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
@@ -20,12 +20,14 @@ from objstore.cli.cluster.initial_buckets import BucketCreation, InitialBucket
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.servers import ServerFile
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.setup import addresses, console_file, linked_drives
 from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
-from objstore.node import agent, daemons, rsync_daemon, steps
+from objstore.config.inifile import IniEntry
+from objstore.node import agent, daemons, rsync_daemon, shared_processes, steps
 from objstore.node.checks import check_cluster_directory
 from objstore.node.serve import programs
 from objstore.runtime.disk.fs import Fs
@@ -202,7 +204,8 @@ def supervise(
             # Without the daemons no data moves, so a next step would never become due.
             steps_program = steps.program(directory) if has_daemons else None
             extra = [each for each in (rsync, agent_program, steps_program, creation.program()) if each is not None]
-            return [*programs(servers, directory.log, directory.request_history), *background, *extra]
+            serving = programs([_gated(each, directory) for each in servers], directory.log, directory.request_history)
+            return shared_processes.arranged([*serving, *background, *extra], servers)
         except ConfigError as error:
             raise CannotStart([str(problem) for problem in error.problems]) from None
 
@@ -224,6 +227,14 @@ def supervise(
         return outcome.failed(error.lines)
     finally:
         os.close(held)
+
+
+def _gated(server: ServerFile, directory: ClusterDirectory) -> ServerFile:
+    """Makes a proxy fail its readiness probe while the buckets of --buckets are pending."""
+    if server.role != "proxy-server" or not directory.buckets_pending.exists():
+        return server
+    entry = IniEntry("pending_path", str(directory.buckets_pending), server.ini.path, 0)
+    return replace(server, ini=replace(server.ini, defaults={**server.ini.defaults, entry.key: entry}))
 
 
 def _move_addresses(directory: ClusterDirectory, arguments: argparse.Namespace) -> None:

@@ -41,7 +41,7 @@ _PROXY_CONF = """\
 bind_ip = {ip}
 bind_port = {port}
 workers = {workers}
-swift_dir = %(here)s
+{sharing}swift_dir = %(here)s
 # To serve HTTPS, set these to PEM files:
 # cert_file =
 # key_file =
@@ -128,11 +128,11 @@ def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str], encrypts_t
     return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 
 
-def proxy_conf(ip: str, port: int, workers: str, tempauth: Mapping[str, str]) -> str:
+def proxy_conf(ip: str, port: int, workers: str, tempauth: Mapping[str, str], *, shares_processes: bool = False) -> str:
     """Returns the text of the proxy's file. `tempauth` has the settings of that filter, including its users."""
     text = _PROXY_CONF.format(
         pointer=_pointer("proxy-server"), ip=ip, port=port, workers=workers, tempauth=_lines(tempauth),
-        pipeline=_pipeline("proxy"),
+        pipeline=_pipeline("proxy"), sharing="share_processes = yes\n" if shares_processes else "",
     )  # fmt: skip
     return text + _filters("proxy", but="tempauth")
 

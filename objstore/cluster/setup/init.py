@@ -72,6 +72,7 @@ class InitPlan:
     drives: tuple[tuple[str, Path], ...] = ()
     has_rsync: bool = True
     encrypts_traffic: bool = False
+    shares_processes: bool = False
 
     @property
     def all_policies(self) -> tuple[PolicyPlan, ...]:
@@ -205,7 +206,7 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     port = plan.port or free_port(plan.ip)
     operator = {"user_cluster_admin": f"{secrets.token_urlsafe(_KEY_BYTES)} .admin .reseller_admin"}
     tempauth = {**admin.tempauth(fernet_key), **operator}
-    text = ini_templates.proxy_conf(plan.ip, port, plan.proxy_workers, tempauth)
+    text = ini_templates.proxy_conf(plan.ip, port, plan.proxy_workers, tempauth, shares_processes=plan.shares_processes)
     write_new(etc / "proxy-server.conf", text, 0o600)
 
 

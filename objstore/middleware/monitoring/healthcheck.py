@@ -41,12 +41,18 @@ class HealthcheckSettings(Settings):
     disable_path: str = setting(
         "", text, "Return 503 while this file exists. Use it to take a server out of rotation before a restart."
     )
+    pending_path: str = setting(
+        "",
+        text,
+        "Proxy: /health/ready returns 503 while this file exists. `objstore up` uses it while it creates buckets.",
+    )
 
 
 class Healthcheck:
     def __init__(self, app: WSGIApp, settings: HealthcheckSettings) -> None:
         self._app = app
         self._disable_path = settings.disable_path
+        self._pending_path = settings.pending_path
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         if environ["PATH_INFO"] in _QUESTIONS and _is_probe(environ):
@@ -63,6 +69,9 @@ class Healthcheck:
     def _is_disabled(self) -> bool:
         return bool(self._disable_path) and os.path.exists(self._disable_path)
 
+    def _is_pending(self, question: ReadinessQuestion) -> bool:
+        return question is ReadinessQuestion.WRITE and bool(self._pending_path) and os.path.exists(self._pending_path)
+
     def _probe_response(self, environ: Environ) -> Response:
         path, headers = environ["PATH_INFO"], {"cache-control": "no-store"}
         question = _QUESTIONS[path]
@@ -74,7 +83,7 @@ class Healthcheck:
         if path == _MINIO_CLUSTER and "maintenance=true" in environ.get("QUERY_STRING", "").split("&"):
             may_stop = readiness.is_ready(ReadinessQuestion.WRITE_WITHOUT_THIS_NODE)
             return Response(HTTPStatus.OK if may_stop else HTTPStatus.PRECONDITION_FAILED, headers)
-        is_ready = not self._is_disabled() and readiness.is_ready(question)
+        is_ready = not self._is_disabled() and not self._is_pending(question) and readiness.is_ready(question)
         return Response(HTTPStatus.OK if is_ready else HTTPStatus.SERVICE_UNAVAILABLE, headers)
 
 

@@ -205,7 +205,7 @@ class Supervisor:
         opened: dict[Address, socket.socket] = {}
         lines = []
         for address in sorted(needed - self._sockets.keys()):
-            program = next(program for program in programs if address in program.addresses)
+            program = next(part for each in programs for part in each.parts or (each,) if address in part.addresses)
             try:
                 opened[address] = listen(address, program.backlog)
             except CannotListen as error:
@@ -443,20 +443,20 @@ class Supervisor:
         rows: list[dict[str, Any]] = [
             {"pid": os.getpid(), "role": "supervisor", "node": "-", "device": "", "ports": [], "state": self._state()}
         ]
-        for child in self._children:
-            program = child.program
-            rows.append(
-                {
-                    "pid": child.pid or None,
-                    "role": program.role,
-                    "node": program.node,
-                    "device": program.device,
-                    "ports": [port for _, port in program.addresses],
-                    "state": child.state,
-                    "worker": program.index,
-                    "restarts": child.restarts,
-                }
-            )
+        rows += [
+            {
+                "pid": child.pid or None,
+                "role": program.role,
+                "node": program.node,
+                "device": program.device,
+                "ports": [port for _, port in program.addresses],
+                "state": child.state,
+                "worker": program.index,
+                "restarts": child.restarts,
+            }
+            for child in self._children
+            for program in child.program.parts or (child.program,)
+        ]
         return {"ok": True, "directory": self._options.title, "state": self._state(), "processes": rows}
 
     def _state(self) -> str:

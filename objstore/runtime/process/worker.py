@@ -32,6 +32,7 @@ class Program:
     origin: The setting that the addresses came from, for error messages.
     backlog: The number of connections that may wait to be accepted on each address.
     runs_once: The program is a task, which is not restarted after it has succeeded.
+    parts: The programs that share this process (combined.py), if there are several.
     """
 
     role: str
@@ -43,6 +44,7 @@ class Program:
     origin: str = ""
     backlog: int = BACKLOG
     runs_once: bool = False
+    parts: tuple[Program, ...] = ()
 
     @property
     def name(self) -> tuple[str, str, int]:
@@ -54,13 +56,18 @@ class Program:
 
 @dataclass(slots=True)
 class Worker:
-    """A child's view of its supervisor. grace_s is how long the child may drain after it is asked to stop."""
+    """A child's view of its supervisor.
+
+    grace_s: How long the child may drain after it is asked to stop.
+    is_guest: The program runs in another program's process, and must not change its log file or its priority.
+    """
 
     program: Program
     sockets: Mapping[Address, socket.socket]
     grace_s: float
     _ready_fd: int
     _stop_fd: int = -1
+    is_guest: bool = False
     _is_stopping: bool = field(default=False, init=False)
 
     def ready(self) -> None:
