@@ -16,9 +16,11 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass
 
+from objstore.admin.buckets.s3_client import S3Client, S3Credentials, S3Refused
 from objstore.authz.swift_acl import LISTINGS, REFERRER
-from objstore.cli.cluster.credentials import main_user
+from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.endpoint import endpoint
+from objstore.cli.s3_settings import s3_settings
 from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
@@ -126,9 +128,12 @@ class BucketCreation:
 
     def _attempt(self, left: list[InitialBucket]) -> str:
         """Creates buckets and removes them from `left`. Returns a temporary problem, or "". Raises CannotStart."""
+        pairs = _s3_pairs(self._directory)
         try:
             with closing(self._session()) as session:
                 while left:
+                    if pairs:
+                        _create_bucket(S3Client(Account(session), pairs), left[0].name)
                     _ensure(Account(session), left[0])
                     del left[0]
         except ClientError as error:
@@ -146,8 +151,26 @@ class BucketCreation:
         return Session(PasswordV1(f"{url}/auth/v1.0", user.identity, user.key), TlsTrust(is_insecure=True), retries=0)
 
 
+def _s3_pairs(directory: ClusterDirectory) -> list[S3Credentials]:
+    """Returns the owner's keys that can sign a request. There are none if the proxy does not serve the S3 API."""
+    user = main_user(directory)
+    pairs = pairs_of(directory, user) if user and s3_settings(directory.proxy_conf).enabled else []
+    return [S3Credentials(pair.id, pair.secret) for pair in sorted(pairs, key=lambda pair: pair.is_chosen)]
+
+
+def _create_bucket(s3: S3Client, name: str) -> None:
+    """Creates a bucket if it is missing, and claims its name in either case. Raises ClientError or CannotStart."""
+    try:
+        s3.request("PUT", name)
+    except S3Refused as error:
+        if error.code == "BucketAlreadyExists":
+            raise CannotStart([f"--buckets: another account has a bucket named {name}; choose another name"]) from None
+        if error.code != "BucketAlreadyOwnedByYou":
+            raise
+
+
 def _ensure(account: Account, bucket: InitialBucket) -> None:
-    """Creates a bucket or corrects its public access. Raises ClientError or CannotStart."""
+    """Corrects a bucket's public access, and creates it if there is no S3 API. Raises ClientError or CannotStart."""
     path = f"/{bucket.name}"
     headers = account.head(path)
     if headers is None:
