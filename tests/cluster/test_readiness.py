@@ -100,3 +100,11 @@ def test_the_ready_command_imports_no_server_code(tmp_path):
     code, *modules = done.stdout.split()
     assert code == "1" and "no cluster here" in done.stderr
     assert not {"eventlet", "cryptography", "ssl", "paste.deploy", "objstore.http"} & set(modules)
+
+
+@pytest.mark.parametrize(("value", "port"), [("tcp://127.0.0.1:9", 8080), ("", 8080), (' "9000"\r', 9000)])
+def test_ready_reads_the_port_variable_as_up_does(monkeypatch, value, port):
+    asked = []
+    monkeypatch.setattr("objstore.cli.cluster.ready._status", lambda address, has_tls: asked.append(address) or 200)
+    assert objstore("ready", environ={"OBJSTORE_PORT": value})[0] == 0
+    assert asked == [("127.0.0.1", port)]
