@@ -5,24 +5,19 @@ They run in a network namespace and with a home directory of their own, so the p
 
 import os
 import re
-import subprocess
-import sys
 import textwrap
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from tests.clients import tools
-from tests.support.cluster import objstore, until
-from tests.support.namespaces import Network, why_not
+from tests.clients.machine import COMMANDS_S, MC
+from tests.support.cluster import until
 from tests.support.packages import programs
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 ROOT = Path(__file__).parents[2]
-COMMANDS_S = 300.0
 MINIO = "minio-server=2025.01.20.14.49.07"
-MC = "minio-client=2025.08.13.08.35.41"
 
 
 def command_blocks(page):
@@ -32,48 +27,6 @@ def command_blocks(page):
         heading: [textwrap.dedent(block) for block in re.findall(r"(?<=\n\n)(?:    .*\n)+", f"\n{text}")]
         for heading, text in zip(["", *parts[1::2]], parts[::2], strict=True)
     }
-
-
-class Machine:
-    """A machine with no other network than its own. `path` has the directories of its programs."""
-
-    def __init__(self, home, stack):
-        self.home = home
-        self.path = [Path(sys.executable).parent, Path("/usr/bin"), Path("/bin"), Path("/usr/sbin")]
-        self._stack = stack
-        self._within = stack.enter_context(Network(["machine"])).within("machine")
-        stack.callback(objstore, "down", home / "objstore-data")
-
-    def run(self, script):
-        """Runs a script in the checkout, stopping at the first error, and returns its output."""
-        done = subprocess.run(**self._options(script), capture_output=True, timeout=COMMANDS_S)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    def start(self, command):
-        """Starts a command that stays in the foreground, and returns its process and the file with its output."""
-        output = self.home / "foreground.log"
-        with output.open("w") as file:
-            process = self._stack.enter_context(
-                subprocess.Popen(**self._options(f"exec {command}"), stdout=file, stderr=file)
-            )
-        self._stack.callback(process.terminate)
-        return process, output
-
-    def _options(self, script):
-        environ = {"HOME": str(self.home), "PATH": os.pathsep.join(map(str, self.path)), "LANG": "C.UTF-8"}
-        environ |= {"AWS_EC2_METADATA_DISABLED": "true", "MINIO_UPDATE": "off", "MC_UPDATE": "off"}
-        environ |= {"PYTHONPYCACHEPREFIX": sys.pycache_prefix or ""}
-        arguments = [*self._within, "bash", "-euc", script]
-        return {"args": arguments, "cwd": ROOT, "env": environ, "stdin": subprocess.DEVNULL, "text": True}
-
-
-@pytest.fixture
-def machine(tmp_path):
-    if reason := why_not():
-        pytest.skip(reason)
-    with ExitStack() as stack:
-        yield Machine(tmp_path, stack)
 
 
 def test_the_first_screen_of_the_readme_uploads_a_file(machine):

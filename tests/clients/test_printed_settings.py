@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.clients import tools
-from tests.clients.test_first_pages import MC, machine  # noqa: F401
+from tests.clients.machine import MC
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 STORE = "~/objstore-data"
@@ -16,7 +16,7 @@ STORE = "~/objstore-data"
     ("has_aws", "options", "bucket"),
     [(False, "", "first-bucket"), (True, "", "first-bucket"), (True, "--buckets site:public,photos", "photos")],
 )
-def test_the_upload_line_of_the_banner_uploads_a_file(machine, has_aws, options, bucket):  # noqa: F811
+def test_the_upload_line_of_the_banner_uploads_a_file(machine, has_aws, options, bucket):
     own = Path(sys.executable).parent
     search = f"{own}:{tools.python_with('s3').parent}" if has_aws else own
     if has_aws:
@@ -29,7 +29,7 @@ def test_the_upload_line_of_the_banner_uploads_a_file(machine, has_aws, options,
 
 
 @pytest.mark.parametrize("options", ["", "--tls-self-signed"])
-def test_five_clients_work_with_the_printed_settings(machine, options):  # noqa: F811
+def test_five_clients_work_with_the_printed_settings(machine, options):
     found = tools.install()
     machine.path[1:1] = [tools.python_with("s3").parent, found.swift.parent, tools.from_conda_forge("mc", MC).parent]
     keys = "OBJSTORE_ACCESS_KEY=minioadmin OBJSTORE_SECRET_KEY='a $ecret:with@signs/'"
