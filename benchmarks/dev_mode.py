@@ -1,6 +1,7 @@
 """Reports the start-up time and the idle memory of `objstore up --dev`: python -m benchmarks.dev_mode
 
-Run it on an idle machine. Other Python processes share libraries with the store, which lowers its PSS.
+The time needs an idle machine. The memory is the PSS of all processes. Other Python processes lower it by sharing their
+libraries with the store, so the second figure counts the libraries in full.
 """
 
 from __future__ import annotations
@@ -29,15 +30,18 @@ def main() -> None:
             time.sleep(_IDLE_S)
             rows = control.send_command(Path(root) / "run", {"do": "status"})["processes"]
             pids = {row["pid"] for row in rows}
-            print(f"{sum(map(_pss_kib, pids)) * 1024 / 1e6:.0f} MB PSS in {len(pids)} processes")
+            sizes = [_sizes_mb(pid) for pid in pids]
+            pss = sum(each["Pss"] for each in sizes)
+            alone = sum(each["Pss_Anon"] for each in sizes) + max(each["Rss"] - each["Anonymous"] for each in sizes)
+            print(f"{pss:.0f} MB in {len(pids)} processes, or {alone:.0f} MB with the libraries in full")
             print(f"{sum(map(_cpu_s, pids)) + command_s:.2f} s of CPU time for the start and {_IDLE_S} idle seconds")
         finally:
             subprocess.run([*objstore, "down", root], check=True, capture_output=True)
 
 
-def _pss_kib(pid: int) -> int:
-    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("Pss:"))
+def _sizes_mb(pid: int) -> dict[str, float]:
+    rows = (line.split() for line in Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()[1:])
+    return {name.rstrip(":"): int(kib) * 1024 / 1e6 for name, kib, _ in rows}
 
 
 def _cpu_s(pid: int) -> float:

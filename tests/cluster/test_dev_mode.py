@@ -53,7 +53,7 @@ def test_three_processes_run_all_servers_and_daemons(store):
     assert console_status(store, "/") == console_status(store, "/api/v1/cluster", operator) == 200
     assert "Health: OK" in objstore("status", store.directory.root)[1]
     metrics = store.raw_request("GET", "/metrics", headers=operator)[2]
-    assert b'objstore_http_requests_total{server="proxy",api="s3",method="PUT"' in metrics
+    assert b'objstore_http_requests_total{api="s3",method="PUT",server="proxy",status="200"} 4.0' in metrics
     assert store.stop() == 0 and "Traceback" not in store.logs() and store.logs().count(" stopped ") == 6
 
 
