@@ -25,7 +25,7 @@ from tests.support.packages import apt_install, programs
 BUILD_S = 900.0
 COMMAND_S = 300.0
 _SUITE = "trixie"
-_COMPOSE = "docker-compose=dev"
+_COMPOSE = "docker-compose=5.5.1"
 _PACKAGES = {"podman": "podman", "runc": "runc", "debootstrap": "debootstrap", "iptables": "iptables"}
 _DOCKER_SOURCE = "golang-github-docker-docker-dev"
 _LOCAL_CERTIFICATES = Path("usr/local/share/ca-certificates")
