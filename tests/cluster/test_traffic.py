@@ -1,10 +1,16 @@
 """Authentication and encryption of the traffic between servers, in clusters of real processes."""
 
+import io
+import json
 import os
+import shlex
 import subprocess
+from pathlib import Path
 
 import pytest
 
+from objstore.cli.tools import get_nodes
+from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.trust.cluster_key import KEY_FILE
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.replication.rsync_login import credentials
@@ -16,6 +22,7 @@ from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 from tests.support.machines import Machines
 from tests.support.neighbours import address_of
 from tests.support.proof import proven
+from tests.support.secrets_scan import exposures
 
 pytestmark = pytest.mark.cluster
 PREVIOUS = "d5033673"
@@ -62,7 +69,27 @@ def test_rsync_requires_the_password(cluster, tmp_path):
     user, password = credentials(read_policy(cluster.directory.etc).keys[0])
     assert push(cluster, tmp_path, user, "wrong") == 5
     assert push(cluster, tmp_path, user, password) == 0
-    assert password not in cluster.logs()
+    assert push(cluster, tmp_path, "stranger", password) == 5
+    assert push(cluster, tmp_path, user, "") == 5
+    assert not exposures(cluster)
+
+
+def test_get_nodes_prints_a_command_that_proves_the_key(cluster):
+    def run(*words):
+        output = io.StringIO()
+        assert get_nodes.main(list(map(str, words)), stdout=output, stderr=output, environ={}) == 0, output.getvalue()
+        return output.getvalue()
+
+    name = "-it's $a ü?"
+    assert cluster.request("PUT", "/located")[0] == 201
+    etag = cluster.request("PUT", f"/located/{name}", b"data")[1]["etag"]
+    output = run(cluster.directory.etc / "object.ring.gz", f"AUTH_admin/located/{name}")
+    assert "curl -g" not in output
+    (words,) = [shlex.split(line)[1:] for line in output.splitlines() if line.startswith("objstore-get-nodes")]
+    responses = run(*words)
+    assert responses.count("  status: 200\n") == responses.count(f'  etag: "{etag}"\n') == 2
+    missing = json.loads(run("--json", *words[:-1], "missing"))
+    assert [each["status"] for each in missing["responses"]] == [404, 404]
 
 
 def test_a_connection_does_not_outlive_its_key(cluster):
@@ -91,6 +118,39 @@ def test_encrypted_traffic_carries_large_objects_and_ends_rsync(cluster, tmp_pat
     assert cluster.request("PUT", "/c/o", body)[0] == 201
     assert cluster.request("GET", "/c/o")[2] == body
     assert push(cluster, tmp_path, *credentials(read_policy(cluster.directory.etc).keys[0])) == 5
+
+
+def connections_to(ports):
+    """Returns the callers' ports of all connections to these ports, including those that were closed recently."""
+    rows = [line.split()[1:3] for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    pairs = [[int(address.partition(":")[2], 16) for address in row] for row in rows]
+    return {(one, other) for pair in pairs for one, other in (pair, pair[::-1]) if other in ports}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [[], ["--encrypt-traffic"]], ids=["authenticated", "encrypted"])
+def test_requests_reuse_their_connections_to_the_storage_servers(tmp_path, options):
+    cluster = Cluster(tmp_path / "c", nodes=3, options=options)
+    cluster.wait_for_slow_nodes()
+    count, small, large = 40, b"x" * 4096, b"x" * (1 << 20)
+    requests = [("PUT", "/c/small{}", small), ("PUT", "/c/large{}", large), ("GET", "/c/small{}", None)]
+    requests += [("GET", "/c/large{}", None), ("HEAD", "/c/small{}", None), ("POST", "/c/small{}", None)]
+    requests += [("GET", "/c/missing{}", None), ("GET", "/c", None), ("GET", "", None), ("DELETE", "/c/large{}", None)]
+    opened = {}
+    try:
+        cluster.start("--no-daemons")
+        ports = {address_of(cluster, node, kind)[1] for node in cluster.nodes for kind in STORAGE_KINDS}
+        assert cluster.request("PUT", "/c")[0] == 201
+        for method, path, body in requests:
+            before = connections_to(ports)
+            for number in range(count):
+                assert cluster.request(method, path.format(number), body)[0] in (200, 201, 202, 204, 404)
+            opened[method, path] = len(connections_to(ports) - before)
+    finally:
+        cluster.close()
+    print(opened)
+    # The first requests fill the pools. Without reuse, every request would open at least one connection.
+    assert max(opened.values()) < count, opened
 
 
 @pytest.mark.long

@@ -57,7 +57,8 @@ _POINTS = {f"x_container_sync_point{n}": f"X-Container-Sync-Point {n}" for n in 
 class DatabaseFileInfo:
     """The result of inspecting a database file.
 
-    `placed` is its ring location, or None without swift.conf and the ring.
+    `placed` is its ring location, or None without swift.conf and the ring. `query` is the command that queries its
+    replicas, or "" if curl can do that.
     """
 
     path: Path
@@ -65,6 +66,7 @@ class DatabaseFileInfo:
     policies: Policies | None
     placed: get_nodes.PartitionLocation | None
     problems: tuple[str, ...]
+    query: str = ""
 
     @property
     def is_deleted(self) -> bool:
@@ -150,9 +152,10 @@ def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only
     if is_stat_only or (swift_dir is None and not (DEFAULT_SWIFT_DIR / "swift.conf").exists()):
         return DatabaseFileInfo(path, snapshot, None, None, ())
     swift_dir = swift_dir or DEFAULT_SWIFT_DIR
+    ring_file = swift_dir / f"{snapshot.kind}.ring.gz"
     try:
         cluster = load_cluster(swift_dir)
-        ring = load(swift_dir / f"{snapshot.kind}.ring.gz")
+        ring = load(ring_file)
     except RingFileError as error:
         raise CommandError(str(error)) from None
     except ConfigError as error:
@@ -163,7 +166,8 @@ def _locate(path: Path, snapshot: Snapshot, swift_dir: Path | None, is_stat_only
     if len(path.parents) > 2 and path.parents[2].name != str(partition):
         problems.append(f"the file belongs in partition {partition}")
     placed = get_nodes.locate_partition(snapshot.names, partition, digest.hex(), snapshot.kind, 0, ring)
-    return DatabaseFileInfo(path, snapshot, cluster.policies, placed, tuple(problems))
+    query = get_nodes.head_command(ring_file, swift_dir, snapshot.names) if cluster.traffic.requires_key else ""
+    return DatabaseFileInfo(path, snapshot, cluster.policies, placed, tuple(problems), query)
 
 
 def _metadata(snapshot: Snapshot, drops_prefixes: bool) -> dict[str, dict[str, str]]:
@@ -225,7 +229,7 @@ def _lines(found: DatabaseFileInfo, arguments: argparse.Namespace) -> list[str]:
     if snapshot.kind == "container":
         lines += _shard_lines(found, arguments.verbose)
     if found.placed is not None:
-        lines += ["", *get_nodes.lines(found.placed)]
+        lines += ["", *get_nodes.lines(found.placed, found.query)]
     return lines
 
 

@@ -1,13 +1,14 @@
 """objstore-get-nodes: shows where the replicas of an account, container or object belong.
 
 The command prints the partition, the hash, all primaries and the first handoffs, with shell commands that query each
-server and list each directory. It reads a ring and swift.conf and does not use the network.
+server and list each directory. It reads a ring and swift.conf, and uses the network only with --head.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import shlex
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,6 +17,8 @@ from pathlib import Path
 
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cli.tool import tool_main, tool_parser
+from objstore.cli.tools.replica_heads import head_replicas, result_lines
+from objstore.cluster.trust.live_traffic import LiveTraffic
 from objstore.config.cluster import load_cluster
 from objstore.core.hashing import partition_of, suffix_of
 from objstore.core.names import quoted
@@ -29,6 +32,7 @@ examples:
   objstore-get-nodes /etc/swift/object.ring.gz AUTH_test photos 2026/cat.jpg
   objstore-get-nodes /etc/swift/object.ring.gz AUTH_test/photos/2026/cat.jpg --all
   objstore-get-nodes /etc/swift/container.ring.gz AUTH_test photos --json
+  objstore-get-nodes /etc/swift/object.ring.gz AUTH_test photos 2026/cat.jpg --head
   objstore-get-nodes /etc/swift/object.ring.gz -p 1234
   objstore-get-nodes -P silver AUTH_test photos cat.jpg
 
@@ -87,6 +91,7 @@ def _parser() -> argparse.ArgumentParser:
         metavar="DIR",
         help=f"with -P: directory with the rings and swift.conf (default: {DEFAULT_SWIFT_DIR})",
     )
+    parser.add_argument("--head", action="store_true", help="send a HEAD request to each server and print its response")
     parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
@@ -99,8 +104,35 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     except RingFileError as error:
         raise CommandError(str(error)) from None
     found = _place(arguments, path, ring, names)
-    terminal.say(json.dumps(as_json(found), indent=2) if arguments.json else "\n".join(lines(found)))
+    swift_dir = arguments.swift_dir or path.parent
+    if arguments.head:
+        terminal.say(_heads(found, swift_dir, as_text=not arguments.json))
+    elif arguments.json:
+        terminal.say(json.dumps(as_json(found), indent=2))
+    else:
+        requires_key = bool(names) and load_cluster(swift_dir).traffic.requires_key
+        terminal.say("\n".join(lines(found, head_command(path, swift_dir, names) if requires_key else "")))
     return OK
+
+
+def _heads(placed: PartitionLocation, swift_dir: Path, *, as_text: bool) -> str:
+    """Queries the primaries and the handoffs, and returns their responses as text or as JSON."""
+    if not placed.names:
+        raise CommandError("--head requires a name instead of a partition", code=USAGE)
+    urls = [placed.url(node) for node in (*placed.primaries, *placed.handoffs)]
+    headers = [of_policy(placed.policy_index)] if placed.kind == "object" else []
+    results = head_replicas(urls, headers, LiveTraffic(swift_dir).open())
+    if not as_text:
+        responses = [{"url": url, **result} for url, result in zip(urls, results, strict=True)]
+        return json.dumps({**as_json(placed), "responses": responses}, indent=2)
+    titles = [url + "  [Handoff]" * (index >= len(placed.primaries)) for index, url in enumerate(urls)]
+    return "\n\n".join("\n".join([title, *result_lines(each)]) for title, each in zip(titles, results, strict=True))
+
+
+def head_command(ring_file: Path, swift_dir: Path, names: Sequence[str]) -> str:
+    """Returns the shell command that queries the replicas of a name with the cluster key."""
+    directory = [] if swift_dir == ring_file.parent else ["-d", str(swift_dir)]
+    return shlex.join(["objstore-get-nodes", "--head", *directory, "--", str(ring_file), *names])
 
 
 def _ring_file(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
@@ -193,15 +225,17 @@ def as_json(placed: PartitionLocation) -> dict[str, object]:
     return {**names, "partition": placed.partition, "hash": placed.hash_hex or None, "nodes": nodes}
 
 
-def lines(placed: PartitionLocation) -> list[str]:
-    """Returns the lines of the human-readable output."""
+def lines(placed: PartitionLocation, query: str = "") -> list[str]:
+    """Returns the lines of the human-readable output. `query` is a head_command() that replaces the curl commands."""
     output = [
         f"{title:<12}{name}" for title, name in zip(("Account", "Container", "Object"), placed.names, strict=False)
     ]
     output += ["", f"{'Partition':<12}{placed.partition}", f"{'Hash':<12}{placed.hash_hex or '-'}", ""]
     nodes = [(node, "") for node in placed.primaries] + [(node, "  [Handoff]") for node in placed.handoffs]
     output += [f"Server:Port Device  {_address(node)} {node.name}{mark}" for node, mark in nodes]
-    if placed.names:
+    if query:
+        output += ["", "# The servers require the cluster key, which curl cannot prove. Query them with:", query]
+    elif placed.names:
         output += [
             "",
             *(
