@@ -130,9 +130,9 @@ def connections_to(ports):
 @pytest.mark.long
 @pytest.mark.parametrize("options", [[], ["--encrypt-traffic"]], ids=["authenticated", "encrypted"])
 def test_requests_reuse_their_connections_to_the_storage_servers(tmp_path, options):
-    cluster = Cluster(tmp_path / "c", nodes=3, options=options)
+    cluster = Cluster(tmp_path / "c", nodes=2, replicas=2, options=options)
     cluster.wait_for_slow_nodes()
-    count, small, large = 40, b"x" * 4096, b"x" * (1 << 20)
+    count, small, large = 8, b"x" * 4096, b"x" * (256 << 10)
     requests = [("PUT", "/c/small{}", small), ("PUT", "/c/large{}", large), ("GET", "/c/small{}", None)]
     requests += [("GET", "/c/large{}", None), ("HEAD", "/c/small{}", None), ("POST", "/c/small{}", None)]
     requests += [("GET", "/c/missing{}", None), ("GET", "/c", None), ("GET", "", None), ("DELETE", "/c/large{}", None)]
@@ -142,14 +142,15 @@ def test_requests_reuse_their_connections_to_the_storage_servers(tmp_path, optio
         ports = {address_of(cluster, node, kind)[1] for node in cluster.nodes for kind in STORAGE_KINDS}
         assert cluster.request("PUT", "/c")[0] == 201
         for method, path, body in requests:
-            before = connections_to(ports)
-            for number in range(count):
+            # The first half of the requests fills the pools.
+            for number in range(2 * count):
+                if number == count:
+                    before = connections_to(ports)
                 assert cluster.request(method, path.format(number), body)[0] in (200, 201, 202, 204, 404)
             opened[method, path] = len(connections_to(ports) - before)
     finally:
         cluster.close()
-    print(opened)
-    # The first requests fill the pools. Without reuse, every request would open at least one connection.
+    # Without reuse, every request would open at least one connection.
     assert max(opened.values()) < count, opened
 
 

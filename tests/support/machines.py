@@ -37,6 +37,7 @@ class Machine(Cluster):
         self._block = ports
         self._via = via
         self._token = token
+        self._init_options = options.get("options", ())
 
     def init(self) -> Machine:
         """Runs init or join unless the directory exists. Does not start the node."""
@@ -46,6 +47,7 @@ class Machine(Cluster):
         common = ["--zone", self.zone, "--drives", *self.drives, "--ip", self.ip, "--agent-port", first + _AGENT]
         common += ["--node-port", first + _NODE, "--port", first + _PROXY]
         if self._via is None:
+            common += self._init_options
             code, output, error = self.objstore("init", self.directory.root, *common, "--part-power", 6)
             assert code == 0, error
             found = re.search(r"--token (\S+)", output)
