@@ -24,8 +24,13 @@ _peer_resolver = PeerResolver()
 
 
 def connected_to_peer(host: str, port: int, timeout_s: float) -> PlainStream:
-    """Works like connected() for a server of the cluster, whose last known address is used while DNS fails."""
-    return connect_and_begin(_no_setup, host, port, timeout_s, _peer_resolver.addresses_of)
+    """Works like connected() for a server of the cluster, whose last known address is used while DNS fails.
+
+    The lookup and the connection each get timeout_s. A busy process can resume late from the lookup, and that must not
+    make a healthy server count as unresponsive.
+    """
+    addresses = _resolved(_peer_resolver.addresses_of, host, port, timeout_s)
+    return connect_to_any(addresses, _no_setup, format_address((host, port)), monotonic() + timeout_s)
 
 
 def connected(host: str, port: int, timeout_s: float) -> PlainStream:
@@ -36,16 +41,19 @@ def connected(host: str, port: int, timeout_s: float) -> PlainStream:
     return connect_and_begin(_no_setup, host, port, timeout_s)
 
 
-def connect_and_begin(begin: Begin[S], host: str, port: int, timeout_s: float, resolve: Resolve | None = None) -> S:
+def connect_and_begin(begin: Begin[S], host: str, port: int, timeout_s: float) -> S:
     """Opens a connection and returns the result of `begin`. If `begin` fails, the next address is tried as well."""
     deadline = monotonic() + timeout_s
+    return connect_to_any(_resolved(addresses_of, host, port, timeout_s), begin, format_address((host, port)), deadline)
+
+
+def _resolved(resolve: Resolve, host: str, port: int, timeout_s: float) -> list[SocketAddress]:
     try:
-        addresses = (resolve or addresses_of)(host, port, timeout_s)
+        return resolve(host, port, timeout_s)
     except TimedOut:
         raise ConnectFailed(f"{host}: the name was not resolved within {timeout_s:g} s") from None
     except OSError as error:
         raise ConnectFailed(f"{host}: {error.strerror or error}") from None
-    return connect_to_any(addresses, begin, format_address((host, port)), deadline)
 
 
 def connect_to_any(addresses: Sequence[SocketAddress], begin: Begin[S], peer: str, deadline: float) -> S:
