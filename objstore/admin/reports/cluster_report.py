@@ -46,7 +46,7 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency` and `nodes`.
+    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals` and `nodes`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -94,7 +94,30 @@ def merge_reports(
         "requests": asdict(request_impact(reasons, copies)),
         "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, reasons),
+        "totals": _totals(nodes, len(unresponsive)),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
+    }
+
+
+def _totals(nodes: Sequence[Mapping[str, Any]], silent: int) -> dict[str, int]:
+    """Returns the keys of Status.totals for the whole cluster. The drives of the `silent` nodes are unknown."""
+    drives = [(node, drive) for node in nodes for drive in node["drives"]]
+    usable = [(node, drive) for node, drive in drives if not drive["problem"]]
+
+    def total(key: str) -> int:
+        # Each drive reports its whole file system, which several drives may share.
+        return round(sum(drive[key] / max(1, drive.get("sharing", 1)) for _, drive in usable))
+
+    return {
+        "size_bytes": total("size_bytes"),
+        "free_bytes": total("free_bytes"),
+        "nodes": len(nodes) + silent,
+        "nodes_running": sum(node["state"] == "ready" for node in nodes),
+        "nodes_silent": silent,
+        "drives": len(drives),
+        "drives_available": sum(node["state"] in ("ready", "partly ready") for node, _ in usable),
+        "other_nodes": 0,
+        "other_nodes_responding": 0,
     }
 
 

@@ -6,7 +6,6 @@ The browser console displays this report, and the agent sends it to the consoles
 from __future__ import annotations
 
 import contextlib
-import shlex
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -14,7 +13,8 @@ from typing import Any
 from objstore.admin.reports.moves import Drive, left_to_move
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.diagnosis import STEPS
+from objstore.cluster.health.diagnosis import STEPS as STEPS  # This name is public here too.
+from objstore.cluster.health.diagnosis import step_for
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.report import Status, cluster_status
@@ -100,13 +100,13 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
 
 
 def reason_to_json(reason: HealthProblem, directory: str) -> dict[str, str]:
-    step = STEPS[reason.what].format(directory=shlex.quote(directory), node=reason.node)
+
     return {
         "severity": reason.severity.value,
         "what": reason.what,
         "node": reason.node,
         "text": reason.text,
-        "step": step,
+        "step": step_for(reason, directory),
     }
 
 

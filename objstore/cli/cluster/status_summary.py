@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from objstore.cluster.health.diagnosis import STEPS, cause_indexes
+from objstore.cluster.health.diagnosis import cause_indexes, step_for
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.core.sizes import describe_size
 
@@ -26,7 +25,7 @@ def diagnosis_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]
         f"Health: {health.value}" + (". No data is known to be at risk." if health is ClusterHealth.DEGRADED else "")
     ]
     shown = cause_indexes(problems)[:CAUSES_SHOWN]
-    steps = [_step(report, report["reasons"][index]) for index in shown]
+    steps = [_step(report, report["reasons"][index], problems[index]) for index in shown]
     for place, index in enumerate(shown):
         problem = problems[index]
         lines.append(f"  Cause: {problem.text.rsplit('; ', 1)[0] if problem.what in _WITH_ADVICE else problem.text}")
@@ -39,10 +38,10 @@ def diagnosis_lines(report: Mapping[str, Any], problems: Sequence[HealthProblem]
     return lines
 
 
-def _step(report: Mapping[str, Any], reason: Mapping[str, str]) -> str:
+def _step(report: Mapping[str, Any], reason: Mapping[str, str], problem: HealthProblem) -> str:
     if "step" in reason:
         return reason["step"] + (f" (on node {reason['machine']})" if reason.get("machine") else "")
-    return STEPS.get(reason["what"], "").format(directory=shlex.quote(report["directory"]), node=reason["node"])
+    return step_for(problem, report["directory"])
 
 
 def inventory_lines(report: Mapping[str, Any]) -> list[str]:
@@ -52,14 +51,15 @@ def inventory_lines(report: Mapping[str, Any]) -> list[str]:
     totals = report["totals"]
     size, free, others = totals["size_bytes"], totals["free_bytes"], totals["other_nodes"]
     here = " on this machine" if others else ""
+    known = " on the responding nodes" if totals.get("nodes_silent") else here
     capacity = f"{describe_size(size - free)} of {describe_size(size)} used ({(size - free) / max(size, 1):.0%})"
     lines = [
-        f"Capacity: {capacity}, {describe_size(free)} free{here}, before replication",
+        f"Capacity: {capacity}, {describe_size(free)} free{known}, before replication",
         f"Nodes:    {totals['nodes_running']} of {totals['nodes']} running{here}",
-        f"Drives:   {totals['drives_available']} of {totals['drives']} available{here}",
+        f"Drives:   {totals['drives_available']} of {totals['drives']} available{known}",
     ]
     if others:
         lines.append(
-            f"Other nodes: {totals['other_nodes_responding']} of {others} responding; --all shows their drives"
+            f"Other nodes: {totals['other_nodes_responding']} of {others} responding; --all shows the whole cluster"
         )
     return lines

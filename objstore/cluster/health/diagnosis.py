@@ -6,6 +6,7 @@ While there is such a failure, problems of those kinds count as its consequences
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -14,14 +15,14 @@ from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingR
 from objstore.consistency.quorum import required_replicas
 
 STEPS = {
-    "copies": "Restore the unresponsive nodes and drives, or replace the drive: objstore drive replace --help",
+    "copies": "Restore or replace the unavailable nodes and drives. To list them: objstore status {directory} --all",
     "node": "objstore node start {directory} {node}",
     "process": "Check the logs in {directory}/log to see why the process exits.",
-    "disk": "Mount the drive again, or replace it: objstore drive replace --help",
+    "disk": "Mount the drive again, or replace it: objstore drive replace {directory} {node} {drive} NEW_DRIVE --lost",
     "empty": "Check that the correct drive is mounted. Replication will fill it.",
     "votes": "Keep the other nodes running until the backfill has finished.",
-    "near-full": "Add a drive: objstore drive add --help",
-    "full": "Add a drive: objstore drive add --help",
+    "near-full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
+    "full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
     "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
     "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
@@ -44,6 +45,16 @@ class RequestImpact:
 
     state: Literal["served", "uncertain", "failing"]
     text: str
+
+
+def step_for(problem: HealthProblem, directory: str) -> str:
+    """Returns the suggested fix with its command's arguments, or "" for a kind that this release does not know."""
+    # The text is the only place in which reports, also those of other releases, name the drive.
+    prefix = f"drive {problem.node}/"
+    drive = problem.text.removeprefix(prefix).partition(" is ")[0] if problem.text.startswith(prefix) else "DRIVE"
+    return STEPS.get(problem.what, "").format(
+        directory=shlex.quote(directory), node=problem.node, drive=shlex.quote(drive)
+    )
 
 
 def cause_indexes(problems: Sequence[HealthProblem]) -> list[int]:

@@ -85,3 +85,17 @@ def test_copies_that_are_missing_on_two_machines_are_counted_together(directory)
 def test_what_is_no_report_is_refused(change):
     with pytest.raises(BadFields):
         validate_report(Fields({**report("n2"), **change}, "n2"))
+
+
+def test_totals_cover_all_responding_nodes_and_count_a_shared_file_system_once(directory):
+    def with_drives(name, *drives):
+        found = report(name)
+        usual = {"name": "d", "problem": "", "size_bytes": 100, "free_bytes": 40, "leaving": 0}
+        found["nodes"][0] |= {"state": "ready", "drives": [usual | drive for drive in drives]}
+        return found
+
+    responses = others(n2=with_drives("n2", {}, {"problem": "missing"}))
+    responses.problems["n3"] = "no response"
+    totals = merge_reports(directory, with_drives("n1", {"sharing": 2}, {"sharing": 2}), responses)["totals"]
+    assert (totals["size_bytes"], totals["free_bytes"]) == (200, 80)
+    assert [totals[key] for key in ("nodes_running", "nodes", "drives_available", "drives")] == [2, 3, 3, 4]
