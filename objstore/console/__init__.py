@@ -1,5 +1,5 @@
 """The browser console: a separate server whose pages are clients of the cluster's Swift API.
 
-The console's origin never serves a stored object, so a user's page cannot obtain an administrator's token. The files in
-pages/ are served without a build step. Their requests to this server begin with /api/v1/ (app.py).
+A stored object never runs as a page of the console's origin (forwarding.py), so it cannot obtain an administrator's
+token. The files in pages/ are served without a build step. app.py lists the routes.
 """

@@ -4,6 +4,7 @@
     GET  /api/v1/storage       the address of the Swift API
     POST /api/v1/logins        a Keystone token
     POST /api/v1/links         the signature of a temporary URL
+    …    /auth/v1.0, /v1/…     the Swift API, forwarded to the local proxy (forwarding.py)
     …    /api/v1/…             the cluster, its users and keys, for cluster administrators (callers.py)
 
 doc/operations/console.md documents the API. Responses are JSON. An error has a status and the body {"error": text}.
@@ -32,6 +33,7 @@ from objstore.console.api import cluster, drives, nodes, users
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
 from objstore.console.endpoint import Endpoint
+from objstore.console.forwarding import ProxyForwarder
 from objstore.console.keystone_login import KeystoneLogin
 from objstore.console.page_files import PageFiles
 from objstore.console.settings import ConsoleSettings
@@ -63,24 +65,31 @@ class ConsoleApp:
         callers: ConsoleAuthenticator,
         keystone: KeystoneLogin | None,
         directory: ClusterDirectory | None,
+        forwarder: ProxyForwarder | None = None,
     ) -> None:
         """Stores the dependencies.
 
         keystone: None if the proxy does not use Keystone.
         directory: The cluster that administrators see, or None to disable administration.
+        forwarder: None if the pages send their requests directly to the proxy.
         """
         self._pages = pages
         self._endpoint = endpoint
         self._callers = callers
         self._keystone = keystone
         self._directory = directory
+        self._forwarder = forwarder
         self._threads = ThreadPool(_THREADS)
         self._pace = MoveRateEstimator(monotonic)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         request = request_of(environ)
         try:
+            if self._forwarder is not None and self._forwarder.handles(environ["PATH_INFO"]):
+                return self._forwarder.forward(environ, start_response)
             response = self._respond(request)
+        except ConsoleRefused as error:
+            response = _error_response(error.status, str(error))
         except Exception as error:  # The request boundary.
             response = _error(error, request)
         response.headers.update(_SECURITY_HEADERS)
@@ -104,22 +113,23 @@ class ConsoleApp:
             refusal = _error_response(HTTPStatus.METHOD_NOT_ALLOWED, f"expected {', '.join(allowed)}")
             refusal.allow = allowed
             return refusal
-        return self._pages.respond(request, self._storage_url(request))
+        storage = self._storage_url(request)
+        return self._pages.respond(request, storage if self._forwarder is None else "'self'")
 
     def _storage_url(self, request: management.Request) -> str:
         return self._endpoint.url_for_host(request.headers.get("Host", ""))
 
     def storage(self, request: management.Request) -> management.Response:
         logins = [*(["key"] if self._callers.have_keys else []), *(["keystone"] if self._keystone is not None else [])]
-        return _json({"endpoint": self._storage_url(request), "version": __version__, "logins": logins})
+        found = {"endpoint": self._storage_url(request), "version": __version__, "logins": logins}
+        if self._forwarder is None:
+            return _json(found)
+        return _json({**found, "forwards": True, "is_port_mapped": _is_port_mapped(request.environ)})
 
     def log_in(self, request: management.Request) -> management.Response:
         if self._keystone is None:
             return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
-        try:
-            return _json(self._keystone.log_in(Fields.parse(read_body(request, _BODY_MAX), "body")))
-        except ConsoleRefused as error:
-            return _error_response(error.status, str(error))
+        return _json(self._keystone.log_in(Fields.parse(read_body(request, _BODY_MAX), "body")))
 
     def link(self, request: management.Request) -> management.Response:
         """Signs a temporary URL. Browsers offer HMAC only to pages that are served over HTTPS or from localhost."""
@@ -146,8 +156,6 @@ class ConsoleApp:
         try:
             # Run in a native thread, because drives and other nodes may stall.
             return _json(self._threads.run(handler, admin_request))
-        except ConsoleRefused as error:
-            return _error_response(error.status, str(error))
         except (DomainError, ChangeRefused, UserError, ConfigError) as error:
             return _json(refusal_to_json(error), status_of(error) or HTTPStatus.CONFLICT)
 
@@ -194,6 +202,13 @@ def _route(wsgi_path: str) -> tuple[str, str]:
     return wsgi_path, ""
 
 
+def _is_port_mapped(environ: Environ) -> bool:
+    """Returns whether the browser uses another port than the console's, so that the proxy's is unknown too."""
+    default = 443 if environ["wsgi.url_scheme"] == "https" else 80
+    port = environ.get("HTTP_HOST", "").rpartition("]")[2].partition(":")[2]
+    return (port or str(default)) != str(environ["SERVER_PORT"])
+
+
 def _json(value: object, status: int = HTTPStatus.OK) -> management.Response:
     return response_of(status, {"Content-Type": JSON, "Cache-Control": "no-store"}, json.dumps(value).encode())
 
@@ -218,9 +233,9 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     scheme = "https" if proxy.settings.cert_file else "http"
     endpoint = Endpoint(settings.storage_endpoint, scheme, proxy.address[1])
     directory = ClusterDirectory(Path(settings.cluster_directory).resolve()) if settings.cluster_directory else None
-    return ConsoleApp(
-        PageFiles.of_package(), endpoint, ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini), directory
-    )
+    forwarder = None if settings.storage_endpoint else ProxyForwarder.to_proxy(proxy)
+    callers, keystone = ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini)
+    return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder)
 
 
 def _proxy_conf(settings: ConsoleSettings, global_conf: Mapping[str, str]) -> Path:

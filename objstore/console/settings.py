@@ -10,8 +10,8 @@ from objstore.console.endpoint import url
 
 @dataclass(frozen=True)
 class ConsoleSettings(Settings):
-    """The proxy must allow the console's origin, such as https://console.example.com:8090, in its cors_allow_origin
-    setting. `objstore up` does this automatically when it runs both servers."""
+    """Under `objstore up`, the console forwards its pages' requests to the proxy. If it runs alone or storage_endpoint
+    is set, the pages call the proxy directly, which must allow the console's origin in cors_allow_origin."""
 
     proxy_conf: str = setting(
         "",

@@ -22,6 +22,7 @@ from objstore.consistency import leases
 from objstore.core.limits import Limits
 from objstore.http.client.pool import ConnectionPool
 from objstore.http.protocol.head import BACKEND_LIMITS, HeadLimits
+from objstore.http.server import console_channel
 from objstore.http.server.gateways import TrustedGateways
 from objstore.http.server.listener import Server, ServerLimits
 from objstore.http.telemetry import request_counts
@@ -61,6 +62,8 @@ def programs(
     # The shared memory is created before the fork, so that all workers see each other's changes.
     generations.create()
     leases.create()
+    servers = tuple(servers)
+    _connect_console(servers)
     found = []
     for server in servers:
         request_counts.share(server.role, server.node)
@@ -78,6 +81,16 @@ def programs(
                 )
             )
     return found
+
+
+def _connect_console(servers: Iterable[ServerFile]) -> None:
+    """Lets the console forward its pages' requests to the proxy, unless that would bypass a load balancer or TLS."""
+    by_role = {server.role: server for server in servers}
+    proxy, console = by_role.get("proxy-server"), by_role.get("console")
+    if proxy is None:
+        return
+    has_same_tls = console is not None and bool(console.settings.cert_file or not proxy.settings.cert_file)
+    console_channel.configure(proxy.address, is_open=has_same_tls and not proxy.settings.require_proxy_protocol)
 
 
 def serve(server: ServerFile, log_directory: Path | None, history_file: Path | None, worker: Worker) -> None:
@@ -210,7 +223,8 @@ def http_server(
 
 def _gateways(server: ServerFile) -> TrustedGateways | None:
     networks = server.settings.trusted_gateways
-    return TrustedGateways(networks) if networks and server.role in CLIENT_FACING_ROLES else None
+    console = console_channel.channel_to(server.address)
+    return TrustedGateways(networks, console) if (networks or console) and server.role in CLIENT_FACING_ROLES else None
 
 
 def open_log(server: ServerFile, log_directory: Path | None, role: str = "") -> None:

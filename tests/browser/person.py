@@ -25,6 +25,8 @@ _FLAGS = (
     "--headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-dev-shm-usage --no-proxy-server "
     "--disable-background-networking --disable-component-update --disable-sync --hide-scrollbars --window-size=1280,900"
 )
+HOST_NAME = "nas.test"
+"""A name that only the browser resolves, to 127.0.0.1."""
 _numbers = itertools.count(1)
 _NAMED = """
 const wanted = arguments[1], inFront = [...document.querySelectorAll("dialog[open]")].at(-1) || document;
@@ -39,8 +41,9 @@ return [...inFront.querySelectorAll(arguments[0])].filter((node) => node.checkVi
 def started(chromium: Path, chromedriver: Path, profile: Path) -> webdriver.Chrome:
     options = webdriver.ChromeOptions()
     options.binary_location = str(chromium)
-    for flag in [*_FLAGS.split(), f"--user-data-dir={profile}"]:
+    for flag in [*_FLAGS.split(), f"--user-data-dir={profile}", f"--host-resolver-rules=MAP {HOST_NAME} 127.0.0.1"]:
         options.add_argument(flag)
+    options.accept_insecure_certs = True
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
     return webdriver.Chrome(options=options, service=Service(str(chromedriver)))
 

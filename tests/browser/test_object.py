@@ -66,10 +66,10 @@ def test_sounds_and_films_have_a_player(owner, opens, name, kind):
 
 
 @pytest.mark.long
-def test_a_document_has_a_frame_from_the_storage_api(owner, opens, cluster):
+def test_a_pdf_file_is_shown_in_a_frame(owner, opens, cluster):
     opens("a.pdf", b"%PDF-1.4\n", Content_Type="application/pdf")
     frame = "return (document.querySelector('dialog iframe[title=Preview]') || {}).src"
-    until(lambda: (owner.runs(frame) or "").startswith(f"http://127.0.0.1:{cluster.address[1]}/v1/"), "it has a frame")
+    until(lambda: (owner.runs(frame) or "").startswith(f"{cluster.console_url}/v1/"), "it has a frame")
     assert owner.complaints() == []
 
 

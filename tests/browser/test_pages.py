@@ -98,3 +98,22 @@ def test_a_page_can_neither_make_markup_of_text_nor_ask_other_hosts(owner, clust
         fetch(arguments[0]).catch(() => {});
     """
     assert owner.driver.execute_async_script(asked, elsewhere) == "connect-src"
+
+
+@pytest.mark.long
+def test_the_uploads_panel_covers_no_rows_in_a_small_window(owner, ask, tmp_path):
+    ask("PUT", "/small")
+    files = [tmp_path / f"file-{number}" for number in range(8)]
+    for file in files:
+        file.write_text("x")
+    owner.fits(800, 600)
+    owner.goes_to("#/in/small")
+    owner.sees("New folder")
+    owner.chooses(files)
+    until(lambda: "file-0" in owner.names(), "the files are listed")
+    edges = """
+        const box = (node) => node.getBoundingClientRect(), list = document.querySelector('[role=table]').parentElement;
+        return [box(list).height, box(list).bottom, box(document.querySelector('[aria-label=Uploads]')).top];
+    """
+    height, bottom, panel = owner.runs(edges)
+    assert height > 100 and bottom <= panel

@@ -40,7 +40,7 @@ persistence:
   # The default is the cluster's default storage class.
   storageClass: ""
 
-# The ports of both the pods and the Service. The console's pages call the API at the port that the pods use.
+# The ports of both the pods and the Service.
 ports:
   api: 8080
   console: 8090

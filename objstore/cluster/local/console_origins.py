@@ -1,7 +1,7 @@
 """The origins of the browser console, and the CORS settings with which the proxy accepts them.
 
-The console's pages request objects from the proxy across origins. When one supervisor runs both servers, it adds these
-settings to the proxy's configuration in memory, so the operator need not. No file is changed.
+Unless the console forwards them (console/forwarding.py), its pages send requests to the proxy across origins. When one
+supervisor runs both servers, it adds these settings to the proxy's configuration in memory. No file is changed.
 """
 
 from __future__ import annotations

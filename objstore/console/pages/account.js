@@ -4,8 +4,11 @@ import { RequestError, fetchOk } from "./requests.js";
 
 /**
  * A login session. The token is kept in sessionStorage, so it belongs to this tab and ends with it.
+ * `storageUrl` is where the pages send requests, which may be the console. `endpoint` is the proxy's address for other
+ * clients, or "" if it is unknown.
  *
- * @typedef {{user: string, token: string, storageUrl: string}} Session
+ * @typedef {{user: string, token: string, storageUrl: string, endpoint?: string}} Session
+ * @typedef {{endpoint: string, logins: string[], forwards?: boolean, is_port_mapped?: boolean}} StorageInfo
  */
 
 /** @typedef {{name: string, count: number, bytes: number, last_modified: string}} ContainerRow */
@@ -47,7 +50,7 @@ export function forgetSession() {
 /**
  * Returns the Swift API's address and the login methods ("key", "keystone"). Throws RequestError.
  *
- * @returns {Promise<{endpoint: string, logins: string[]}>}
+ * @returns {Promise<StorageInfo>}
  */
 export async function storage() {
     return (await fetchOk("/api/v1/storage")).json();
@@ -61,11 +64,12 @@ export async function storage() {
  * @returns {Promise<Session>}
  */
 export async function logIn(user, key) {
-    const { endpoint } = await storage();
+    const info = await storage();
     const headers = { "X-Auth-User": wireText(user), "X-Auth-Key": wireText(key) };
-    const response = await fetchOk(`${endpoint}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
+    const response = await fetchOk(`${originOf(info)}/auth/v1.0`, { headers }, { 401: "Incorrect user or key." });
     const name = decodeURIComponent(response.headers.get("x-objstore-user") ?? "") || user;
-    return startSession(name, response.headers.get("x-auth-token") ?? "", response.headers.get("x-storage-url") ?? "");
+    const url = response.headers.get("x-storage-url") ?? "";
+    return startSession(name, response.headers.get("x-auth-token") ?? "", info.forwards ? location.origin + new URL(url).pathname : url, info);
 }
 
 /**
@@ -75,19 +79,26 @@ export async function logIn(user, key) {
  * @returns {Promise<Session>}
  */
 export async function logInAtKeystone(who) {
-    const { endpoint } = await storage();
+    const info = await storage();
     const { token, path } = await (await fetchOk("/api/v1/logins", { method: "POST", body: JSON.stringify(who) })).json();
-    return startSession(who.user, token, endpoint + path);
+    return startSession(who.user, token, originOf(info) + path, info);
+}
+
+/** Returns the origin to which the pages send their Swift API requests. @param {StorageInfo} info */
+function originOf({ endpoint, forwards }) {
+    return forwards ? location.origin : endpoint;
 }
 
 /**
  * @param {string} user
  * @param {string} token
  * @param {string} storageUrl
+ * @param {StorageInfo} info
  * @returns {Session}
  */
-function startSession(user, token, storageUrl) {
-    const session = { user, token, storageUrl };
+function startSession(user, token, storageUrl, info) {
+    const endpoint = !info.forwards ? new URL(storageUrl).origin : info.is_port_mapped ? "" : info.endpoint;
+    const session = { user, token, storageUrl, endpoint };
     sessionStorage.setItem(SESSION, JSON.stringify(session));
     return session;
 }
@@ -107,6 +118,11 @@ export class Account {
 
     get name() {
         return decodeURIComponent(this.session.storageUrl.split("/").at(-1) ?? "");
+    }
+
+    /** The proxy's address for other clients, or "" if it is unknown. */
+    get endpoint() {
+        return this.session.endpoint ?? new URL(this.session.storageUrl).origin;
     }
 
     /** The name without the reseller prefix, as in user names. */

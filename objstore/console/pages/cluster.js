@@ -17,7 +17,7 @@ import { countText, durationText, numberText, sizeText, timeText } from "./text.
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
  * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s is null while it is unknown
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, verdict: string, reasons: Reason[], moving: Moving,
- *     consistency: string[], nodes: ClusterNode[]}} ClusterReport
+ *     causes: number[], requests: {state: string, text: string}, consistency: string[], nodes: ClusterNode[]}} ClusterReport
  */
 
 const REFRESH_MS = 10000;
@@ -29,23 +29,18 @@ const MEANINGS = /** @type {Record<string, string>} */ ({
 const STATES = /** @type {Record<string, string>} */ ({ ready: "running", held: "stopped", silent: "unresponsive" });
 /** Kinds of problems whose text begins with a short sentence, such as "drive n2/d1 is missing". */
 const HEADLINES = ["disk", "node", "process", "full", "near-full"];
-/** Kinds of problems that leave it uncertain whether clients can reach all data. */
-const UNCERTAIN = ["unknown", "votes", "ring", "process"];
 
 /**
- * Summarizes the health in one line, such as "Drive n2/d1 is missing. All data is available."
+ * Summarizes the health in one line, such as "Drive n2/d1 is missing. Requests are served by the remaining replicas."
  *
- * @param {string} verdict
- * @param {Reason[]} reasons
+ * @param {ClusterReport} report
  */
-export function summary(verdict, reasons) {
-    const cause = reasons.find(({ what }) => HEADLINES.includes(what))?.text.split(/[:;] | \(/)[0];
-    const headline = cause ? [`${cause[0].toUpperCase()}${cause.slice(1)}.`] : [];
-    if (verdict !== "DEGRADED") {
-        return [...headline, MEANINGS[verdict] ?? ""].join(" ");
-    }
-    const available = reasons.some(({ what }) => UNCERTAIN.includes(what)) ? [] : ["All data is available."];
-    return [headline[0] ?? MEANINGS.DEGRADED, ...available].join(" ");
+export function summary({ verdict, reasons, causes, requests }) {
+    const first = reasons[causes[0]];
+    const cause = HEADLINES.includes(first?.what) ? first.text.split(/[:;] | \(/)[0] : "";
+    const headline = cause && `${cause[0].toUpperCase()}${cause.slice(1)}.`;
+    const meaning = headline && verdict === "DEGRADED" ? "" : MEANINGS[verdict];
+    return [headline, meaning, verdict === "OK" && requests.state === "served" ? "" : requests.text].filter(Boolean).join(" ");
 }
 
 /**
@@ -66,13 +61,22 @@ export function clusterView(administration) {
     const content = element("div", { class: "sheet" }, element("p", { class: "faint" }, "Loading …"));
     const refresh = keepFresh(content, REFRESH_MS, async () => replaceContent(content, sheet(await administration.cluster())));
 
+    /** @param {Reason[]} reasons */
+    function openConsequences(reasons) {
+        openDialog("Consequences", element("ul", { class: "reasons" }, ...reasons.map(reasonItem))).classList.add("wide");
+    }
+
     /** @param {ClusterReport} report */
-    function sheet({ verdict, reasons, consistency, moving, nodes, takes_nodes: takesNodes }) {
+    function sheet(report) {
+        const { verdict, reasons, causes, consistency, moving, nodes, takes_nodes: takesNodes } = report;
+        const rest = reasons.filter((_, index) => !causes.includes(index));
+        const more = element("button", { type: "button", class: "link", "aria-label": "Show the consequences", click: () => openConsequences(rest) }, `Show ${countText(rest.length, "consequence")}`);
         const add = element("button", { type: "button", click: () => void addNode(administration) }, icon("add"), "Add a node");
         return [
-            element("p", { class: "verdict" }, verdictMark(verdict), summary(verdict, reasons)),
+            element("p", { class: "verdict" }, verdictMark(verdict), summary(report)),
             element("p", { class: "faint" }, consistency.length ? `Consistency is ${consistency.join("; ")}.` : ""),
-            element("ul", { class: "reasons", "aria-label": "Reasons" }, ...reasons.map(reasonItem)),
+            element("ul", { class: "reasons", "aria-label": "Causes" }, ...causes.map((index) => reasonItem(reasons[index]))),
+            ...(rest.length > 0 ? [element("p", {}, more)] : []),
             element("div", { class: "bar" }, element("h2", {}, "Nodes"), ...(takesNodes ? [add] : [])),
             ...movingText(moving).map((text) => element("p", {}, text)),
             element("ul", { class: "nodes", "aria-label": "Nodes" }, ...nodes.map(nodeItem)),
@@ -131,9 +135,9 @@ function movingText({ partitions, left_s: left, steps }) {
 
 /** @param {Reason} reason */
 function reasonItem({ severity, text, step, machine }) {
-    const isCommand = step.startsWith("objstore ");
+    const [, advice, command] = step.match(/^(|.*?: )(objstore .*)$/) ?? ["", step, ""];
     const where = machine ? element("p", { class: "faint" }, "On ", nameOf(machine), ":") : null;
-    return element("li", {}, verdictMark(severity), element("div", {}, element("p", {}, text), where, element(isCommand ? "code" : "p", { class: "faint" }, step)));
+    return element("li", {}, verdictMark(severity), element("div", {}, element("p", {}, text), where, advice ? element("p", { class: "faint" }, advice) : null, command ? element("code", { class: "faint" }, command) : null));
 }
 
 /**

@@ -20,7 +20,7 @@ export function isS3Name(name) {
  * @param {...string} words
  */
 export function aws(account, bucket, ...words) {
-    const endpoint = new URL(account.session.storageUrl).origin;
+    const endpoint = account.endpoint || "ENDPOINT";
     return isS3Name(bucket) ? [["aws", ...words, "--endpoint-url", endpoint].map(quoted).join(" ")] : [];
 }
 

@@ -8,6 +8,7 @@ import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { openObject } from "./object_dialog.js";
+import { openLifecycle } from "./lifecycle_dialog.js";
 import { openPolicy } from "./policy_dialog.js";
 import { removeBelow, removeObjects } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
@@ -222,6 +223,7 @@ export function objectsView(account, uploads, container, folder) {
         element("button", { type: "button", click: () => void openTags(account, container) }, "Tags"),
         element("button", { type: "button", click: () => openAccess(account, container) }, "Access"),
         element("button", { type: "button", click: () => void openPolicy(account, container, describe) }, "Policy"),
+        element("button", { type: "button", click: () => void openLifecycle(account, container) }, "Lifecycle"),
         element("button", { type: "button", click: () => void openSettings(account, container, describe) }, "Settings"),
     );
     const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");

@@ -65,12 +65,13 @@ const detail = (text) => element("p", { class: "faint" }, text);
 const unit = (text) => element("span", { class: "faint" }, ` ${text}`);
 
 /** @param {ClusterReport} report */
-function healthOf({ verdict, reasons, nodes }) {
+function healthOf(report) {
+    const { verdict, causes, nodes } = report;
     const drives = nodes.flatMap((node) => node.drives.map((drive) => node.state === "ready" && !drive.problem));
     const running = nodes.filter(({ state }) => state === "ready").length;
-    const counts = `${running} of ${countText(nodes.length, "node")} and ${drives.filter(Boolean).length} of ${countText(drives.length, "drive")} online`;
-    const problems = element("a", { href: "#/cluster", "aria-label": "Show the problems" }, `Show ${countText(reasons.length, "problem")}`);
-    return [figure(verdictMark(verdict)), element("p", {}, summary(verdict, reasons)), detail(counts), ...(reasons.length > 0 ? [problems] : [])];
+    const counts = `${running} of ${countText(nodes.length, "node")} and ${drives.filter(Boolean).length} of ${countText(drives.length, "drive")} online${omitted(nodes)}`;
+    const problems = element("a", { href: "#/cluster", "aria-label": "Show the problems" }, `Show ${countText(causes.length, "problem")}`);
+    return [figure(verdictMark(verdict)), element("p", {}, summary(report)), detail(counts), ...(causes.length > 0 ? [problems] : [])];
 }
 
 /** @param {ClusterReport} report */
@@ -82,8 +83,14 @@ function capacityOf({ nodes }) {
     return [
         figure(sizeText(free), unit("free")),
         element("meter", { min: 0, max: 100, high: NEARLY_FULL, optimum: 0, value: size ? (100 * (size - free)) / size : 0, "aria-label": "Space used" }),
-        detail(`${sizeText(size - free)} used of ${sizeText(size)}, with all replicas and other files`),
+        detail(`${sizeText(size - free)} used of ${sizeText(size)}, with all replicas and other files${omitted(nodes)}`),
     ];
+}
+
+/** Returns a clause about the nodes whose drives are unknown, or "". @param {ClusterReport["nodes"]} nodes */
+function omitted(nodes) {
+    const count = nodes.filter(({ state }) => state === "silent").length;
+    return count > 0 ? `, without the drives of ${countText(count, "unresponsive node")}` : "";
 }
 
 /** @param {Span | undefined} minute the most recent minute that has data */

@@ -94,7 +94,7 @@ export function showAccount(session, left) {
     const home = element("a", { href: "#/", class: "brand" }, icon("logo"), "objstore");
     const skip = element("a", { href: "#main", class: "skip", click: toMain }, "Skip to the content");
     const who = element("div", { class: "who" }, nameOf(session.user), logOut);
-    document.body.replaceChildren(skip, element("header", { class: "side" }, home, links, who), main, uploads.node);
+    document.body.replaceChildren(skip, element("header", { class: "side" }, home, links, who), element("div", { class: "work" }, main, uploads.node));
     window.onhashchange = show;
     window.onunhandledrejection = ({ reason }) => {
         // A button's request failed before it opened a dialog that could show the error.

@@ -19,6 +19,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from objstore.http.protocol.head import HeadError
+from objstore.http.server.console_channel import ENVIRON_KEY, ConsoleChannel
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 
@@ -44,10 +45,11 @@ class _Hop(NamedTuple):
 
 
 class TrustedGateways:
-    """The peers whose forwarding headers count: the setting `trusted_gateways`."""
+    """The peers whose forwarding headers count: the setting `trusted_gateways`, and the proxy's own console."""
 
-    def __init__(self, networks: Iterable[IPv4Network | IPv6Network]) -> None:
+    def __init__(self, networks: Iterable[IPv4Network | IPv6Network], console: ConsoleChannel | None = None) -> None:
         self._networks = tuple(networks)
+        self._console = console
 
     def __contains__(self, peer: str) -> bool:
         return self._trusts(_address(peer.partition("%")[0]))
@@ -59,7 +61,11 @@ class TrustedGateways:
         that the client must not get. Raises HeadError if the two kinds of header contradict each other.
         """
         peer = environ["REMOTE_ADDR"]
-        if peer not in self:
+        if self._console is not None and ENVIRON_KEY in environ:
+            environ["wsgi.url_scheme"], environ["REMOTE_ADDR"] = self._console.client_of(environ.pop(ENVIRON_KEY))
+            environ[GATEWAY_ADDRESS], environ["REMOTE_PORT"] = peer, ""
+            return
+        if not self._networks or peer not in self:
             return
         own_scheme = environ["wsgi.url_scheme"]
         addresses, schemes = set(), set()

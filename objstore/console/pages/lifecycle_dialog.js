@@ -1,0 +1,142 @@
+// The editor of a bucket's lifecycle rules. A rule that has more than the form can show is saved unchanged.
+
+import { aws } from "./commands.js";
+import { commandNote, openForm } from "./dialogs.js";
+import { element, nameOf } from "./dom.js";
+import { S3Error, s3Request } from "./s3.js";
+
+/** The actions that the form edits: the label, the XML element, and its child that holds the days. */
+const ACTIONS = [
+    ["Expire objects after (days)", "Expiration", "Days"],
+    ["Delete noncurrent versions after (days)", "NoncurrentVersionExpiration", "NoncurrentDays"],
+    ["Abort unfinished uploads after (days)", "AbortIncompleteMultipartUpload", "DaysAfterInitiation"],
+];
+const EDITABLE = ["ID", "Status", "Prefix", "Filter", "Filter/Prefix", ...ACTIONS.map(([, action, days]) => `${action}/${days}`)];
+
+/** @typedef {{node: HTMLElement, xml: () => string, hasAction: () => boolean}} RuleForm */
+
+/**
+ * Opens the editor. Throws RequestError if the rules cannot be read.
+ *
+ * @param {import("./account.js").Account} account
+ * @param {string} bucket
+ */
+export async function openLifecycle(account, bucket) {
+    /** @type {Set<RuleForm>} */
+    const rules = new Set();
+    const list = element("div", { class: "fields" });
+    const wanted = () => [...rules].map((rule) => rule.xml()).join("");
+    const changed = () => list.dispatchEvent(new Event("input", { bubbles: true }));
+
+    /** @param {Element | null} stored */
+    function add(stored) {
+        const rule = stored === null || leaves(stored).every((path) => EDITABLE.includes(path)) ? editableRule(stored) : keptRule(stored);
+        const remove = () => (rules.delete(rule), rule.node.remove(), changed());
+        rule.node.append(element("button", { type: "button", click: remove }, "Remove the rule"));
+        rules.add(rule);
+        list.append(rule.node);
+        changed();
+        rule.node.querySelector("input")?.focus();
+    }
+
+    (await storedRules(account, bucket)).forEach(add);
+    const before = wanted();
+    const command = commandNote(async () => aws(account, bucket, "s3api", "put-bucket-lifecycle-configuration", "--bucket", bucket, "--lifecycle-configuration", "file://lifecycle.json"));
+    const note = element("p", { class: "faint" }, "Rules also apply to existing objects. Without versioning, an expired object is permanently deleted.");
+    const dialog = openForm({
+        title: "Lifecycle rules",
+        content: [element("p", {}, nameOf(bucket, "whole")), note, list, element("button", { type: "button", click: () => add(null) }, "Add a rule"), command.node],
+        action: "Save",
+        isReady: () => (command.update(), wanted() !== before),
+        async run() {
+            if (![...rules].every((rule) => rule.hasAction())) {
+                throw new Error("Each rule needs at least one number of days.");
+            }
+            const body = `<LifecycleConfiguration>${wanted()}</LifecycleConfiguration>`;
+            await (rules.size > 0 ? s3Request(account, "PUT", bucket, "lifecycle", { body }) : s3Request(account, "DELETE", bucket, "lifecycle"));
+        },
+    });
+    dialog.classList.add("wide");
+}
+
+/**
+ * @param {import("./account.js").Account} account
+ * @param {string} bucket
+ */
+async function storedRules(account, bucket) {
+    try {
+        const { xml } = await s3Request(account, "GET", bucket, "lifecycle");
+        if (xml === null) {
+            throw new Error("The lifecycle rules cannot be read.");
+        }
+        return [...xml.querySelectorAll("Rule")];
+    } catch (error) {
+        if (error instanceof S3Error && error.code === "NoSuchLifecycleConfiguration") {
+            return [];
+        }
+        throw error;
+    }
+}
+
+/**
+ * Returns the paths of the innermost elements, such as "Expiration/Days".
+ *
+ * @param {Element} parent
+ * @returns {string[]}
+ */
+function leaves(parent) {
+    return [...parent.children].flatMap((child) => (child.children.length > 0 ? leaves(child).map((path) => `${child.localName}/${path}`) : [child.localName]));
+}
+
+/**
+ * @param {Element | null} stored null for a new rule
+ * @returns {RuleForm}
+ */
+function editableRule(stored) {
+    const known = (/** @type {string} */ selector) => stored?.querySelector(selector)?.textContent ?? "";
+    const prefix = element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", placeholder: "all objects", value: known("Prefix") });
+    const isEnabled = element("input", { type: "checkbox", checked: known("Status") !== "Disabled" });
+    const days = ACTIONS.map(([, action]) => element("input", { type: "number", min: 1, placeholder: "never", value: known(`${action} > *`) }));
+    const labels = ACTIONS.map(([label], index) => element("label", {}, label, days[index]));
+    const node = ruleBox(known("ID") || "New rule", element("label", {}, "Prefix", prefix), ...labels, element("label", { class: "check" }, isEnabled, "Enabled"));
+
+    function edited() {
+        const actions = ACTIONS.map(([, action, child], index) => (days[index].value ? tag(action, tag(child, String(days[index].valueAsNumber))) : ""));
+        const id = known("ID") && tag("ID", escaped(known("ID")));
+        return tag("Rule", id + tag("Filter", tag("Prefix", escaped(prefix.value))) + tag("Status", isEnabled.checked ? "Enabled" : "Disabled") + actions.join(""));
+    }
+
+    // An input field drops line breaks, so a rule that was not edited is saved as it was stored.
+    const before = edited();
+    return { node, xml: () => (stored && edited() === before ? serialized(stored) : edited()), hasAction: () => days.some(({ value }) => value) };
+}
+
+/**
+ * @param {Element} stored
+ * @returns {RuleForm}
+ */
+function keptRule(stored) {
+    const note = element("p", { class: "faint" }, "This rule has settings that only an S3 client can edit. It is kept unchanged.");
+    return { node: ruleBox(stored.querySelector("ID")?.textContent ?? "Rule", note), xml: () => serialized(stored), hasAction: () => true };
+}
+
+/**
+ * @param {string} name
+ * @param {...HTMLElement} content
+ */
+const ruleBox = (name, ...content) => element("fieldset", { class: "rule" }, element("legend", {}, nameOf(name)), ...content);
+/**
+ * @param {string} name
+ * @param {string} content XML
+ */
+const tag = (name, content) => `<${name}>${content}</${name}>`;
+/** @param {string} text */
+const escaped = (text) => text.replace(/[&<>\r]/g, (character) => `&#${character.charCodeAt(0)};`);
+
+/**
+ * @param {Element} node
+ * @returns {string}
+ */
+function serialized(node) {
+    return tag(node.localName, node.children.length > 0 ? [...node.children].map(serialized).join("") : escaped(node.textContent ?? ""));
+}
