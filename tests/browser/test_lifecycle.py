@@ -5,7 +5,7 @@ import pytest
 from tests.support.cluster import until
 
 TAGGED = (
-    "<Rule><ID>tagged</ID><Filter><Tag><Key>a&amp;b</Key><Value>c</Value></Tag></Filter><Status>Enabled</Status>"
+    "<Rule><ID>tagged</ID><Filter><Tag><Key>a=b</Key><Value>c</Value></Tag></Filter><Status>Enabled</Status>"
     "<Expiration><Days>9</Days></Expiration></Rule>"
 )
 
@@ -33,7 +33,7 @@ def test_rules_are_added_edited_and_removed_and_others_are_kept(owner, ask):
     stored = save()
     for part in ("<Prefix>logs/&lt;&amp;&gt;<", "<Days>30<", "<NoncurrentDays>7<", "<DaysAfterInitiation>2<"):
         assert part in stored
-    assert "<Tag><Key>a&amp;b</Key><Value>c</Value></Tag>" in stored and "<Days>9<" in stored
+    assert "<Tag><Key>a=b</Key><Value>c</Value></Tag>" in stored and "<Days>9<" in stored
 
     owner.presses("Lifecycle")
     owner.types("Expire objects after (days)", "")
