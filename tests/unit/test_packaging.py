@@ -16,6 +16,7 @@ ENTRY_POINTS = [
     (group, name, target)
     for group, names in PROJECT["project"]["entry-points"].items()
     for name, target in names.items()
+    if group != "pytest11"
 ]
 
 

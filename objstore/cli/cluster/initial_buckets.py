@@ -138,23 +138,13 @@ class BucketCreation:
                         _create_bucket(S3Client(Account(session), pairs), left[0].name)
                     _ensure(Account(session), left[0])
                     if left[0].is_public is False:
-                        self._end_public_access(Account(session), left[0].name)
+                        _end_public_access(Account(session), pairs, left[0].name)
                     del left[0]
         except ClientError as error:
             if isinstance(error, RequestRefused) and error.status in _PERMANENT:
                 raise CannotStart([f"--buckets: cannot create {left[0].name}: {error}"]) from None
             return str(error)
         return ""
-
-    def _end_public_access(self, account: Account, bucket: str) -> None:
-        """Removes public grants from the bucket's policy and S3 ACL. Raises ClientError or CannotStart."""
-        user = main_user(self._directory)
-        if user is None or not public_access.summary(account, bucket).get("is_public"):
-            return
-        if not s3_settings(self._directory.proxy_conf).enabled:
-            raise CannotStart([f"--buckets: {bucket} is public through S3 settings; enable the S3 API to change them"])
-        pairs = [S3Credentials(pair.id, pair.secret) for pair in pairs_of(self._directory, user) if not pair.is_chosen]
-        public_access.write_level(S3Client(account, pairs), bucket, "no")
 
     def _session(self) -> Session:
         user = main_user(self._directory)
@@ -181,6 +171,15 @@ def _create_bucket(s3: S3Client, name: str) -> None:
             raise CannotStart([f"--buckets: another account has a bucket named {name}; choose another name"]) from None
         if error.code != "BucketAlreadyOwnedByYou":
             raise
+
+
+def _end_public_access(account: Account, pairs: list[S3Credentials], bucket: str) -> None:
+    """Removes public grants from the bucket's policy and S3 ACL. Raises ClientError or CannotStart."""
+    if not public_access.summary(account, bucket).get("is_public"):
+        return
+    if not pairs:
+        raise CannotStart([f"--buckets: {bucket} is public through S3 settings; enable the S3 API to change them"])
+    public_access.write_level(S3Client(account, pairs), bucket, "no")
 
 
 def _ensure(account: Account, bucket: InitialBucket) -> None:

@@ -1,7 +1,9 @@
 """authz/s3_acl.py, authz/bucket_access.py and core/long_values.py"""
 
+import base64
 import json
 import random
+import zlib
 
 import pytest
 
@@ -113,7 +115,10 @@ def test_long_texts_in_short_values():
         split_long_value("p", "".join(chr(random.Random(each).randrange(0x4E00, 0x9FFF)) for each in range(40_000)))
 
 
-@pytest.mark.parametrize("value", ["x", "1:", "1:AAAA", "9999999999:eJw=", split_long_value("p", "a" * (2 << 20))["p"]])
+BOMB = "1:" + base64.b64encode(zlib.compress(b"a" * (2 << 20), 9)).decode()
+
+
+@pytest.mark.parametrize("value", ["x", "1:", "1:AAAA", "9999999999:eJw=", pytest.param(BOMB, id="bomb")])
 def test_a_damaged_text_is_an_error_and_no_bomb(value):
     with pytest.raises(ValueError):
         joined("p", {"p": value})
