@@ -84,6 +84,13 @@ SEGMENTS = "objstore.segments"
 """The KnownSegments of the manifest that this PUT stores. It is absent if the client sends the manifest."""
 KEYRING = "objstore.keyring"
 """The Keyring that a keymaster provides to the encryption filter behind it (middleware/encryption/keyring.py)."""
+READ_KEY = "objstore.read_key"
+"""The CustomerKey, or None, with which this request and its subrequests read SSE-C objects. It is usually absent."""
+WRITE_KEY = "objstore.write_key"
+"""The CustomerKey of the SSE-C object or part that this request stores. It is usually absent."""
+KEEPS_ENCRYPTION = "objstore.keeps_encryption"
+"""Present in a system request that copies an object exactly. A GET then returns an SSE-C body undecrypted, and a PUT
+with that response's headers stores it again (middleware/encryption/customer.py)."""
 S3_REQUEST = "objstore.s3_request"
 """The S3Request that this subrequest serves. It is absent for other APIs. If it is present, versioning follows S3's
 rules (middleware/objects/versioning/s3_objects.py)."""

@@ -11,9 +11,13 @@ import hmac
 import secrets
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 CIPHER = "AES_CTR_256"
 """The name of the only supported cipher, as it is stored in metadata."""
+CUSTOMER_CIPHER = "AES_CTR_256_SSE_C"
+"""The same cipher for a body whose key also depends on a customer's key. Readers that lack SSE-C refuse this name."""
 KEY_BYTES = 32
 IV_BYTES = 16
 _BLOCK_BYTES = 16
@@ -48,6 +52,11 @@ class KeyStream:
 def crypt(key: bytes, iv: bytes, data: bytes) -> bytes:
     """Encrypts or decrypts a short value."""
     return KeyStream(key, iv).update(data)
+
+
+def customer_body_key(customer_key: bytes, body_key: bytes) -> bytes:
+    """Returns the key of an SSE-C body. It cannot be computed without both the customer's key and the stored one."""
+    return HKDF(SHA256(), KEY_BYTES, salt=body_key, info=b"objstore SSE-C body").derive(customer_key)
 
 
 def new_key() -> bytes:

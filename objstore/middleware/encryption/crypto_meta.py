@@ -17,7 +17,7 @@ from typing import Any
 from urllib.parse import quote_plus, unquote_plus
 
 from objstore.core.errors import DomainError
-from objstore.middleware.encryption.crypto import CIPHER, IV_BYTES, KEY_BYTES, crypt, new_iv
+from objstore.middleware.encryption.crypto import CIPHER, CUSTOMER_CIPHER, IV_BYTES, KEY_BYTES, crypt, new_iv
 
 _MARK = "swift_meta="
 _encoded = json.JSONEncoder(sort_keys=True).encode
@@ -54,14 +54,16 @@ class CryptoMeta:
     """Parsed crypto metadata. Fields that the metadata lacks are None.
 
     iv: None in the header that applies to all user metadata, which accompanies no ciphertext.
+    needs_customer_key: The body is encrypted with customer_body_key() of the body key.
     """
 
     iv: bytes | None = None
     key_id: KeyId | None = None
     body_key: WrappedKey | None = None
+    needs_customer_key: bool = False
 
     def dump(self) -> str:
-        value: dict[str, Any] = {"cipher": CIPHER}
+        value: dict[str, Any] = {"cipher": CUSTOMER_CIPHER if self.needs_customer_key else CIPHER}
         if self.iv is not None:
             value["iv"] = _base64(self.iv)
         if self.key_id is not None:
@@ -81,13 +83,15 @@ class CryptoMeta:
             raise DecryptionError("the crypto metadata is not JSON") from None
         if not isinstance(value, dict):
             raise DecryptionError("the crypto metadata is not a JSON object")
-        if value.get("cipher") != CIPHER:
+        needs_customer_key = value.get("cipher") == CUSTOMER_CIPHER and "body_key" in value
+        if value.get("cipher") != CIPHER and not needs_customer_key:
             raise DecryptionError(f"the cipher is {str(value.get('cipher'))[:32]!r}, expected {CIPHER!r}")
         wrapped = value.get("body_key")
         return cls(
             _bytes(value["iv"], IV_BYTES) if "iv" in value else None,
             _key_id(value["key_id"]) if "key_id" in value else None,
             None if wrapped is None else _wrapped(wrapped),
+            needs_customer_key,
         )
 
 

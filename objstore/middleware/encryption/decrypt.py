@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import hmac
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 
-from objstore.core.http.headers import lowered
+from objstore.core.encryption import ENCRYPTION, SSE_S3, CustomerKey
+from objstore.core.http.headers import lowered, title
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.middleware.encryption.body import DecryptingBody, Transform
-from objstore.middleware.encryption.crypto import KeyStream, crypt
+from objstore.middleware.encryption.crypto import KeyStream, crypt, customer_body_key
 from objstore.middleware.encryption.crypto_meta import CryptoMeta, DecryptionError, EncryptedValue, split
+from objstore.middleware.encryption.customer import SealedBody
 from objstore.middleware.encryption.encrypt import etag_mac
 from objstore.middleware.encryption.headers import (
     BODY_META,
@@ -69,20 +72,37 @@ class DecryptedResponse:
         self.header_list += meta
         if etag is not None:
             self.header_list += [("Etag", etag), *self._listing_etag(), *self._checksum()]
+            if ENCRYPTION not in self._headers:
+                self.header_list.append((title(ENCRYPTION), SSE_S3))
 
     @property
     def etag(self) -> str:
         """The plaintext ETag, without quotes."""
         return next((value for name, value in self.header_list if name.lower() == "etag"), "").strip('"')
 
-    def body(self) -> Iterable[bytes]:
-        """Returns the decrypted body. Closing it closes the underlying response."""
+    @property
+    def sealed(self) -> SealedBody | None:
+        """The parameters of the ciphertext if it needs a customer's key, and otherwise None."""
+        if self._meta is None or self._meta.iv is None or not self._meta.needs_customer_key:
+            return None
+        return SealedBody(self._key, self._meta.iv, self._headers.get("etag", "").strip('"'))
+
+    def body(self, customer: CustomerKey | None = None) -> Iterable[bytes]:
+        """Returns the decrypted body. Closing it closes the underlying response. Raises DecryptionError.
+
+        customer: The verified key of an SSE-C object.
+        """
         body = self._response.body
         if self._meta is None or self._response.status not in (HTTPStatus.OK, HTTPStatus.PARTIAL_CONTENT):
             return body
         if isinstance(body, (tuple, list)) and not any(body):
             return body  # The response to a HEAD.
-        transform = self._transform()
+        key = self._key
+        if self._meta.needs_customer_key:
+            if customer is None:
+                raise DecryptionError("the body needs a customer's key, but the object has no verifier for it")
+            key = customer_body_key(customer.secret, key)
+        transform = self._transform(partial(self._stream_at, key))
         if isinstance(body, (tuple, list)):
             return tuple(transform.update(piece) for piece in body)
         return DecryptingBody(body, transform)
@@ -101,20 +121,20 @@ class DecryptedResponse:
         self._key = crypt(object_key, meta.body_key.iv, meta.body_key.key)
         return etag
 
-    def _stream_at(self, offset: int) -> KeyStream:
+    def _stream_at(self, key: bytes, offset: int) -> KeyStream:
         assert self._meta is not None and self._meta.iv is not None
-        return KeyStream(self._key, self._meta.iv, offset)
+        return KeyStream(key, self._meta.iv, offset)
 
-    def _transform(self) -> Transform:
+    def _transform(self, stream_at: Callable[[int], KeyStream]) -> Transform:
         if self._response.status == HTTPStatus.OK:
-            return self._stream_at(0)
+            return stream_at(0)
         boundary = boundary_of(self._headers.get("content-type", ""))
         if boundary is not None:
-            return MultipartStream(boundary, self._stream_at)
+            return MultipartStream(boundary, stream_at)
         found = _RANGE.match(self._headers.get("content-range", ""))
         if found is None:
             raise DecryptionError("the partial response has no valid Content-Range")
-        return self._stream_at(int(found[1]))
+        return stream_at(int(found[1]))
 
     def _user_metadata(self) -> list[tuple[str, str]]:
         start = len(TRANSIENT_PREFIX) + 1

@@ -17,13 +17,16 @@ from base64 import b64encode
 from collections.abc import Mapping
 
 from objstore.core.constraints import check_metadata
+from objstore.core.encryption import CustomerKey
+from objstore.core.http.headers import environ_key
 from objstore.core.limits import Limits
 from objstore.core.row_etag import completed
 from objstore.http.wsgi.environ import FINISH, META_VALUE_LENGTH, UPLOAD_FOOTERS, Environ, UploadFooters
 from objstore.http.wsgi.request import Request
 from objstore.middleware.encryption.body import EncryptingBody
-from objstore.middleware.encryption.crypto import KeyStream, crypt, mac, new_iv, new_key
+from objstore.middleware.encryption.crypto import KeyStream, crypt, customer_body_key, mac, new_iv, new_key
 from objstore.middleware.encryption.crypto_meta import CryptoMeta, EncryptedValue, WrappedKey
+from objstore.middleware.encryption.customer import SealedBody
 from objstore.middleware.encryption.headers import (
     BODY_META,
     CHECKSUM,
@@ -62,9 +65,11 @@ def encrypted_metadata(environ: Environ, keys: EncryptionKeys, limits: Limits) -
     return found
 
 
-def encrypt_body(environ: Environ, keys: EncryptionKeys) -> EncryptingBody | None:
-    """Makes an environ from encrypted_metadata() supply its body encrypted. Returns None if the body is declared
-    empty."""
+def encrypt_body(environ: Environ, keys: EncryptionKeys, customer: CustomerKey | None = None) -> EncryptingBody | None:
+    """Makes an environ from encrypted_metadata() supply its body encrypted. Returns None if the body is declared empty.
+
+    customer: A key that readers of the body will need in addition to the root secret.
+    """
     if environ.get("CONTENT_LENGTH") == "0" and "HTTP_TRANSFER_ENCODING" not in environ:
         return None
     key, iv = new_key(), new_iv()
@@ -78,12 +83,12 @@ def encrypt_body(environ: Environ, keys: EncryptionKeys) -> EncryptingBody | Non
         if declared:
             found[ENCRYPTED_CHECKSUM] = EncryptedValue.of(keys.object, declared.encode("latin-1")).dump()
         row_etag = completed(found.pop(OVERRIDE_ETAG, override or etag), etag)
-        return found | _body_headers(keys, key, iv, etag, row_etag)
+        return found | _body_headers(keys, key, iv, etag, row_etag, needs_customer_key=customer is not None)
 
     unsealed = {name: value for name, value in ((OVERRIDE_ETAG, override), (CHECKSUM, checksum)) if value is not None}
     body = EncryptingBody(
         environ["wsgi.input"],
-        KeyStream(key, iv),
+        KeyStream(key if customer is None else customer_body_key(customer.secret, key), iv),
         environ.pop("HTTP_ETAG", "").strip().strip('"'),
         seal,
         unsealed,
@@ -93,13 +98,26 @@ def encrypt_body(environ: Environ, keys: EncryptionKeys) -> EncryptingBody | Non
     return body
 
 
-def _body_headers(keys: EncryptionKeys, body_key: bytes, iv: bytes, etag: str, listing_etag: str) -> dict[str, str]:
+def keep_body(environ: Environ, keys: EncryptionKeys, sealed: SealedBody) -> str:
+    """Makes an environ from encrypted_metadata() store an SSE-C ciphertext unchanged. Returns the plaintext's ETag."""
+    etag: str = environ["HTTP_ETAG"]
+    row_etag = completed(environ.pop(OVERRIDE_ETAG_KEY, etag), etag)
+    headers = _body_headers(keys, sealed.key, sealed.iv, etag, row_etag, needs_customer_key=True)
+    if checksum := environ.pop(CHECKSUM_KEY, None):
+        headers[ENCRYPTED_CHECKSUM] = EncryptedValue.of(keys.object, checksum.encode("latin-1")).dump()
+    environ.update({environ_key(name): value for name, value in headers.items()}, HTTP_ETAG=sealed.etag)
+    return etag
+
+
+def _body_headers(
+    keys: EncryptionKeys, body_key: bytes, iv: bytes, etag: str, listing_etag: str, *, needs_customer_key: bool
+) -> dict[str, str]:
     """Returns the headers of an encrypted body. `etag` is the plaintext's MD5, and `listing_etag` is a WSGI string."""
     wrap_iv = new_iv()
     wrapped = WrappedKey(crypt(keys.object, wrap_iv, body_key), wrap_iv)
     return {
         ETAG: EncryptedValue.of(keys.object, etag.encode()).dump(),
-        BODY_META: CryptoMeta(iv, keys.id, wrapped).dump(),
+        BODY_META: CryptoMeta(iv, keys.id, wrapped, needs_customer_key).dump(),
         ETAG_MAC: etag_mac(keys.object, etag),
         OVERRIDE_ETAG: EncryptedValue.of(keys.container, listing_etag.encode("latin-1"), keys.id).dump(),
     }

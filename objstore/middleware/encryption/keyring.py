@@ -50,17 +50,21 @@ class Keyring:
         self._active_id = active_id
         self._version = version
 
-    def for_writing(self, path: ClientPath) -> EncryptionKeys:
-        """Returns the keys for writing the object at `path`."""
+    def has_secret(self, secret_id: str) -> bool:
+        return secret_id in self._secrets
+
+    def for_writing(self, path: ClientPath, secret_id: str | None = None) -> EncryptionKeys:
+        """Returns the keys for writing the object at `path`. Without a secret_id, the active secret is used."""
+        secret_id = secret_id or self._active_id
         account, container, obj = _names(path)
-        secret = self._secrets[self._active_id]
+        secret = self._secrets[secret_id]
         full = f"/{account}/{container}/{obj}"
         # The bug of version 1 is reproduced for reads, but never for writes.
         version = "2" if self._version == "1" and obj.startswith("/") else self._version
         return EncryptionKeys(
             mac(secret, full.encode()),
             mac(secret, f"/{account}/{container}".encode()),
-            KeyId(version, full if version == "3" else wsgi_of(full), self._active_id),
+            KeyId(version, full if version == "3" else wsgi_of(full), secret_id),
         )
 
     def object_key(self, key_id: KeyId) -> bytes:

@@ -63,6 +63,7 @@ def internal_environ(environ: Environ, method: str, path: str, query: str = "", 
     child = child_environ(
         environ, method, path, source=SOURCE, query=query, headers={ALLOW_RESERVED: "true", **named}, authorized=True
     )
+    child[keys.KEEPS_ENCRYPTION] = True
     if method in ("PUT", "POST", "DELETE"):
         child["CONTENT_LENGTH"] = "0"
     return child
