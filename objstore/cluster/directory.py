@@ -2,6 +2,7 @@
 
     DIR/etc/swift.conf                    hash secrets and storage policies (0600)
     DIR/etc/proxy-server.conf             the proxy, its users and token keys (0600)
+    DIR/etc/keymaster.conf                the root secrets of encrypted objects, if there is a proxy (0600)
     DIR/etc/console.conf                  the browser console, if there is a proxy
     DIR/etc/<node>/{account,container,object}-server.conf
     DIR/etc/cluster.json, agent.*, …      files of a multi-node cluster (cluster/setup/node_layout.py)

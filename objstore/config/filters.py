@@ -8,6 +8,7 @@ declares its settings.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 
@@ -80,9 +81,9 @@ def filters_of(kind: str) -> tuple[Filter, ...]:
     return PROXY_FILTERS if kind == "proxy" else STORAGE_FILTERS
 
 
-def default_pipeline(kind: str) -> list[str]:
-    """Returns the names in a new server's pipeline, with the application last."""
-    names = [each.title for each in filters_of(kind) if each.is_default]
+def default_pipeline(kind: str, optional: Collection[str] = ()) -> list[str]:
+    """Returns the names in a new server's pipeline, with the application last. `optional` names further filters."""
+    names = [each.title for each in filters_of(kind) if each.is_default or each.name in optional]
     # The outer proxy-logging logs client requests, and the inner one logs the subrequests of filters.
     inner = ["proxy-logging"] if kind == "proxy" else []
     return [*names, *inner, f"{kind}-server"]

@@ -12,9 +12,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from urllib.parse import parse_qsl
 
+from objstore.core.encryption import BUCKET_KEY, ENCRYPTION_KEY, default_encryption
 from objstore.core.http.headers import header_name, title
+from objstore.core.names import RESERVED
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.environ import INFO, Environ, client_path_of
 from objstore.http.wsgi.response import Response, page
 
 Detector = Callable[[Environ], str]
@@ -65,7 +67,21 @@ def _form(environ: Environ) -> str:
     return "multipart/form-data" if is_form else ""
 
 
+def _encryption(environ: Environ) -> str:
+    """Detects a write that asks for encryption, or whose bucket does. Storing it as plaintext would go unnoticed."""
+    if environ["REQUEST_METHOD"] not in _CHANGES:
+        return ""
+    if environ.get(BUCKET_KEY) or (environ["REQUEST_METHOD"] == "PUT" and environ.get(ENCRYPTION_KEY)):
+        return "Server-side encryption"
+    path = client_path_of(environ) if INFO in environ else None
+    if path is None or path.container is None or path.obj is None:
+        return ""
+    sysmeta = environ[INFO].container(environ, path.account, path.container.rpartition(RESERVED)[2]).sysmeta
+    return "The bucket's default encryption" if sysmeta and default_encryption(sysmeta) is not None else ""
+
+
 FEATURES = (
+    FilterFeature(_encryption, ("encryption",)),
     FilterFeature(_query("extract-archive", frozenset({"PUT"})), ("bulk",)),
     FilterFeature(_query("bulk-delete", frozenset({"POST", "DELETE"})), ("bulk",)),
     FilterFeature(_query("temp_url_sig"), ("tempurl",)),

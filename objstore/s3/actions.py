@@ -36,12 +36,14 @@ _BUCKET_ACTIONS = {
     "HEAD": {"": "ListBucket"},
     "PUT": {
         "": "CreateBucket", "acl": "PutBucketAcl", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
+        "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
+        "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
     },

@@ -19,6 +19,7 @@ from typing import Any, Protocol
 
 from objstore.authz.removal import RemovalRefused
 from objstore.authz.s3_acl import owner_of
+from objstore.core.encryption import EncryptionRefused
 from objstore.core.errors import BadRequest, BodyTooLarge, DomainError
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
@@ -324,6 +325,8 @@ class S3Call:
         headers = answer.headers
         if keys.DELETE_MARKER in headers:
             return self._deleted(headers.get(VERSION_ID, ""))
+        if isinstance(answer.error, EncryptionRefused):
+            return S3Error(answer.error.problem.value, answer.error.reason)
         error = failure(answer.status, self)
         return S3Error(error.code, _message_of(answer.error), error.fields)
 

@@ -15,6 +15,7 @@ from objstore.s3.access import acls, policies, public_access
 from objstore.s3.call import S3Call
 from objstore.s3.operations import (
     attributes,
+    bucket_encryption,
     buckets,
     cors,
     deletions,
@@ -42,6 +43,7 @@ TABLES: tuple[Mapping[tuple[str, str, str], Operation], ...] = (
     public_access.OPERATIONS,
     cors.OPERATIONS,
     lifecycle.OPERATIONS,
+    bucket_encryption.OPERATIONS,
     versions.OPERATIONS,
     attributes.OPERATIONS,
     uploads.OPERATIONS,
@@ -72,21 +74,7 @@ _REFUSED = {
         f"HTTP_X_AMZ_CHECKSUM_{name}": "this checksum algorithm"
         for name in ("MD5", "SHA512", "XXHASH3", "XXHASH64", "XXHASH128")
     },
-    **{
-        f"HTTP_X_AMZ_{name}": "the server-side encryption headers"
-        for name in (
-            "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_ALGORITHM",
-            "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_KEY",
-            "COPY_SOURCE_SERVER_SIDE_ENCRYPTION_CUSTOMER_KEY_MD5",
-            "SERVER_SIDE_ENCRYPTION",
-            "SERVER_SIDE_ENCRYPTION_AWS_KMS_KEY_ID",
-            "SERVER_SIDE_ENCRYPTION_BUCKET_KEY_ENABLED",
-            "SERVER_SIDE_ENCRYPTION_CONTEXT",
-            "SERVER_SIDE_ENCRYPTION_CUSTOMER_ALGORITHM",
-            "SERVER_SIDE_ENCRYPTION_CUSTOMER_KEY",
-            "SERVER_SIDE_ENCRYPTION_CUSTOMER_KEY_MD5",
-        )
-    },
+    "HTTP_X_AMZ_SERVER_SIDE_ENCRYPTION_CONTEXT": "encryption contexts",
 }
 _REFUSED_KEYS = frozenset(_REFUSED)
 _DISABLED_VALUES = frozenset({"", "false", "OFF"})

@@ -42,6 +42,12 @@ class S3Settings(Settings):
         "Whether new buckets get AWS's defaults: public access is blocked and ACLs are disabled (BucketOwnerEnforced). "
         "Most tools that set ACLs expect them to be enabled.",
     )
+    allow_sse_c_over_http: bool = setting(
+        "no",
+        boolean,
+        "Whether to accept customer-provided encryption keys (SSE-C) over plain HTTP from other machines. They are "
+        "always accepted over HTTPS and from loopback addresses.",
+    )
     min_segment_size: int = setting(
         "5242880",
         number(1),

@@ -7,7 +7,9 @@ import pytest
 from tests.replay.world import TEMPAUTH_SETTINGS
 from tests.s3_replay.cases import load_folder
 from tests.s3_replay.run import Endpoint, Exceptions, run_case
+from tests.s3_replay.values import KMS_KEYS
 from tests.support.cluster import Cluster
+from tests.support.encryption import add_named_keys
 
 pytestmark = pytest.mark.cluster
 
@@ -24,6 +26,7 @@ def endpoint(tmp_path_factory):
     for key, value in TEMPAUTH_SETTINGS.items():
         cluster.configure("filter:tempauth", key, value)
     cluster.configure("filter:s3api", "allow_signature_v2", "yes")
+    add_named_keys(cluster, *KMS_KEYS.values())
     with cluster:
         yield Endpoint(*cluster.address)
 

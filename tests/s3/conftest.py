@@ -18,9 +18,10 @@ import pytest
 
 from tests.s3 import differences
 from tests.s3.client import Client
-from tests.s3.minio import running_minio
+from tests.s3.minio import KMS_KEY, running_minio
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
+from tests.support.encryption import add_named_keys
 
 USERS = {"main": ("main:user", "secret-of-main-0123456789"), "alt": ("alt:user", "secret-of-alt-0123456789")}
 _numbers = itertools.count(1)
@@ -90,6 +91,7 @@ def endpoint(request, tmp_path_factory):
     cluster = Cluster(tmp_path_factory.mktemp("s3") / "cluster", nodes=1, replicas=1, reads_drives=True)
     for name, key in USERS.values():
         cluster.add_user(name, key, ".admin")
+    add_named_keys(cluster, KMS_KEY)
     for kind in ("account", "container", "object"):
         # What the suite makes need not be compared again every half minute.
         cluster.configure(f"{kind}-replicator", "interval", 3600, kind=kind)

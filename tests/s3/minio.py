@@ -11,6 +11,8 @@ from pathlib import Path
 from tests.support.cluster import until
 from tests.support.ports import PortBlock
 
+KMS_KEY = "testkey-1"
+"""The named encryption key that the suite expects an endpoint to have."""
 _STARTUP_S = 60.0
 
 
@@ -24,6 +26,7 @@ def running_minio(program: str, directory: Path, keys: tuple[str, str], domain: 
         "MINIO_ROOT_USER": keys[0],
         "MINIO_ROOT_PASSWORD": keys[1],
         "MINIO_DOMAIN": domain,
+        "MINIO_KMS_SECRET_KEY": f"{KMS_KEY}:{'A' * 43}=",
         "MINIO_UPDATE": "off",
         "MINIO_BROWSER": "off",
         "MINIO_CI_CD": "1",  # Allows a drive on the root file system.

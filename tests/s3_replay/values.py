@@ -21,9 +21,11 @@ import anycrc
 
 from tests.replay.placeholders import VOLATILE, UnknownPlaceholder, to_bytes
 
+KMS_KEYS = {"kms-key": "testkey-1", "kms-key2": "testkey-2"}
+"""The keys that the endpoint must have, by placeholder."""
 _CHOSEN_THERE = r"(?:version|upload|token|etag)\d+"
 _PLACEHOLDER = re.compile(
-    rf"\{{({_CHOSEN_THERE}|bucket\d+(?::\d+)?|prefix|url|(?:access|id):\w+|\w+ of body"
+    rf"\{{({_CHOSEN_THERE}|bucket\d+(?::\d+)?|prefix|url|kms-key2?|(?:access|id):\w+|\w+ of body"
     r"|(?:multipart )?\w+ of (?:the object of )?step \d+|(?:iso-date|http-date) now(?:[+-]\d+)?)\}"
 )
 _VOLATILE = re.compile(rf"({_PLACEHOLDER.pattern})|<(date|id)>")
@@ -105,6 +107,8 @@ class Values:
             return self._bucket(name)
         if name == "prefix":
             return self._run
+        if name in KMS_KEYS:
+            return KMS_KEYS[name]
         if name == "url":
             return self._url
         if name.startswith(("iso-date", "http-date")):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 from pathlib import Path
 
 from objstore.core.limits import Limits
@@ -23,14 +24,26 @@ def encrypting(app, secrets=None, active_id=None, limits=None, encrypts=True):
 
 
 def configure(cluster):
-    """Enables encryption in a cluster (tests/support/cluster.py) that has not been started."""
+    """Makes a cluster (tests/support/cluster.py) that has not been started encrypt every object."""
     pipeline = cluster.setting("pipeline:main", "pipeline").split()
+    secret = base64.b64encode(RECORDED_SECRET).decode()
+    if "encryption" in pipeline:
+        (cluster.directory.etc / "keymaster.conf").write_text(f"[keymaster]\nencryption_root_secret = {secret}\n")
+        cluster.configure("filter:encryption", "encrypt", "all")
+        return
     at = pipeline.index("symlink") + 1
     names = ("keymaster", "encryption")
     cluster.configure("pipeline:main", "pipeline", " ".join([*pipeline[:at], *names, *pipeline[at:]]))
     for name in names:
         cluster.configure(f"filter:{name}", "use", f"egg:objstore#{name}")
-    cluster.configure("filter:keymaster", "encryption_root_secret", base64.b64encode(RECORDED_SECRET).decode())
+    cluster.configure("filter:keymaster", "encryption_root_secret", secret)
+
+
+def add_named_keys(cluster, *names):
+    """Adds a root secret for each name to a cluster that has not been started."""
+    with (cluster.init().directory.etc / "keymaster.conf").open("a") as file:
+        for name in names:
+            file.write(f"encryption_root_secret_{name} = {base64.b64encode(os.urandom(32)).decode()}\n")
 
 
 def recorded():

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from objstore.admin.buckets import public_access
+from objstore.admin.buckets import encryption, public_access
 from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
@@ -109,5 +109,14 @@ SETTINGS: tuple[BucketSetting[Any], ...] = (
         public_access.write_level,
         public_access.LEVELS.__getitem__,
         implied="read",
+    ),
+    BucketSetting(
+        "encryption",
+        "on|kms:KEY|off",
+        "encrypt new objects with the cluster's root key (on) or with a named key",
+        encryption.parse_default,
+        encryption.read_default,
+        encryption.write_default,
+        implied="on",
     ),
 )

@@ -99,6 +99,17 @@ _FILTER = """
 use = egg:objstore#{name}
 """
 
+_ENCRYPTION = """
+[filter:keymaster]
+use = egg:objstore#keymaster
+keymaster_config_path = %(here)s/keymaster.conf
+
+[filter:encryption]
+use = egg:objstore#encryption
+# With encrypt = all, objects are encrypted even if neither their request nor their bucket asks for it.
+{settings}
+"""
+
 _OWN = """
 [objstore]
 consistency = strong
@@ -126,13 +137,20 @@ def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str]) -> str:
     return text + _OWN
 
 
-def proxy_conf(ip: str, port: int, workers: str, tempauth: Mapping[str, str]) -> str:
-    """Returns the text of the proxy's file. `tempauth` has the settings of that filter, including its users."""
+def proxy_conf(
+    ip: str, port: int, workers: str, tempauth: Mapping[str, str], encryption: Mapping[str, str] | None = None
+) -> str:
+    """Returns the text of the proxy's file.
+
+    tempauth: The settings of that filter, including its users.
+    encryption: The settings of that filter, or None for a proxy that has no root secret.
+    """
     text = _PROXY_CONF.format(
         pointer=_pointer("proxy-server"), ip=ip, port=port, workers=workers, tempauth=_lines(tempauth),
-        pipeline=_pipeline("proxy"),
+        pipeline=_pipeline("proxy", () if encryption is None else ("keymaster", "encryption")),
     )  # fmt: skip
-    return text + _filters("proxy", but="tempauth")
+    text += _filters("proxy", but="tempauth")
+    return text if encryption is None else text + _ENCRYPTION.format(settings=_lines(encryption))
 
 
 def console_conf(ip: str, port: int, cert_file: str, key_file: str) -> str:
@@ -158,8 +176,8 @@ def server_conf(
     return text + _filters(kind) + _daemons(kind, rsync, is_shared=not devices)
 
 
-def _pipeline(kind: str) -> str:
-    return "\n    ".join(textwrap.wrap(" ".join(default_pipeline(kind)), _WIDTH, break_on_hyphens=False))
+def _pipeline(kind: str, optional: Sequence[str] = ()) -> str:
+    return "\n    ".join(textwrap.wrap(" ".join(default_pipeline(kind, optional)), _WIDTH, break_on_hyphens=False))
 
 
 def _filters(kind: str, but: str = "") -> str:

@@ -19,6 +19,7 @@ from objstore.cluster.directory import DEVICE, STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup import ini_templates, new_rings
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
+from objstore.cluster.setup.root_key import KEYMASTER_FILE, ON_REQUEST, new_keymaster_conf
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
@@ -160,7 +161,8 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     port = plan.port or free_port(plan.ip)
     operator = {"user_cluster_admin": f"{secrets.token_urlsafe(_KEY_BYTES)} .admin .reseller_admin"}
     tempauth = {**admin.tempauth(fernet_key), **operator}
-    text = ini_templates.proxy_conf(plan.ip, port, plan.proxy_workers, tempauth)
+    write_new(etc / KEYMASTER_FILE, new_keymaster_conf(), 0o600)
+    text = ini_templates.proxy_conf(plan.ip, port, plan.proxy_workers, tempauth, ON_REQUEST)
     write_new(etc / "proxy-server.conf", text, 0o600)
 
 

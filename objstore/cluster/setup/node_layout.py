@@ -20,6 +20,7 @@ from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.setup import ini_templates
 from objstore.cluster.setup.drives import NodeDrives
 from objstore.cluster.setup.init import InitError, write_new
+from objstore.cluster.setup.root_key import KEYMASTER_FILE, shared_encryption
 from objstore.cluster.state.members import ClusterMember, Members
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE, Certificate
@@ -46,11 +47,15 @@ class SharedSecrets:
     swift_conf: The text of swift.conf, decoded as Latin-1.
     tempauth: The settings of the proxies' tempauth filter, including users and token keys.
     key: The cluster key, in the format that cluster_key.parse() reads.
+    keymaster: The text of keymaster.conf, decoded as Latin-1, or "" if the cluster has no such file.
+    encryption: The settings of the proxies' encryption filter.
     """
 
     swift_conf: str = field(repr=False)
     tempauth: dict[str, str] = field(repr=False)
     key: str = field(repr=False)
+    keymaster: str = field(default="", repr=False)
+    encryption: dict[str, str] = field(default_factory=dict)
 
     def to_json(self) -> bytes:
         return json.dumps(asdict(self)).encode()
@@ -67,29 +72,42 @@ class ProxyListener:
 
 def shared_of(fields: Fields) -> SharedSecrets:
     """Parses the output of SharedSecrets.to_json(). Raises BadFields."""
-    tempauth = fields.object("tempauth")
-    if not all(name.isprintable() and "[" not in name for name in tempauth.names(_SETTINGS_MAX)):
-        raise BadFields("tempauth: expected names of settings")
+    tempauth = _settings(fields, "tempauth")
+    has_encryption = "keymaster" in fields  # An older release does not send it.
     try:
         key = parse(fields.long_text("key", TEXT_MAX), "key").text()
     except KeyFileError as error:
         raise BadFields(str(error)) from None
     return SharedSecrets(
         fields.long_text("swift_conf", _SWIFT_CONF_MAX),
-        {name: tempauth.long_text(name, 1 << 16) for name in tempauth.names(_SETTINGS_MAX)},
+        tempauth,
         key,
+        fields.long_text("keymaster", _SWIFT_CONF_MAX) if has_encryption else "",
+        _settings(fields, "encryption") if has_encryption else {},
     )
+
+
+def _settings(fields: Fields, filter_name: str) -> dict[str, str]:
+    """Returns the settings of a filter. Raises BadFields."""
+    section = fields.object(filter_name)
+    if not all(name.isprintable() and "[" not in name for name in section.names(_SETTINGS_MAX)):
+        raise BadFields(f"{filter_name}: expected names of settings")
+    return {name: section.long_text(name, 1 << 16) for name in section.names(_SETTINGS_MAX)}
 
 
 def read_shared_secrets(etc: Path, proxy_conf: Path) -> SharedSecrets:
     """Reads the secrets that a node passes on to a joining node. Raises OSError or ConfigError."""
-    tempauth = {}
+    tempauth: dict[str, str] = {}
+    encryption: tuple[str, dict[str, str]] = "", {}
     if proxy_conf.exists():
-        tempauth = {key: entry.value for key, entry in read_ini(proxy_conf).entries(TEMPAUTH).items() if key != "use"}
+        proxy = read_ini(proxy_conf)
+        tempauth = {key: entry.value for key, entry in proxy.entries(TEMPAUTH).items() if key != "use"}
+        encryption = shared_encryption(etc, proxy)
     return SharedSecrets(
         (etc / "swift.conf").read_text(encoding="latin-1"),
         tempauth,
         decoded((etc / CLUSTER_KEY_FILE).read_bytes()).strip(),
+        *encryption,
     )
 
 
@@ -126,5 +144,8 @@ def write_node(draft: Path, node: ClusterMember, members: Members, drives: NodeD
 
 
 def write_proxy(draft: Path, proxy: ProxyListener, shared: SharedSecrets) -> None:
-    text = ini_templates.proxy_conf(proxy.ip, proxy.port, proxy.workers, shared.tempauth)
+    encryption = shared.encryption if shared.keymaster else None
+    if shared.keymaster:
+        write_new(draft / KEYMASTER_FILE, shared.keymaster, 0o600, encoding="latin-1")
+    text = ini_templates.proxy_conf(proxy.ip, proxy.port, proxy.workers, shared.tempauth, encryption)
     write_new(draft / "proxy-server.conf", text, 0o600)

@@ -1,4 +1,4 @@
-"""Selects the encryption of a write, from the request, the bucket's default and the filter's settings, in this order."""
+"""Selects the encryption of a write: that of its request, or else its bucket's default."""
 
 from __future__ import annotations
 

@@ -43,7 +43,11 @@ _SECRET_PARAMETERS = frozenset(
 _SECRET_HEADERS = frozenset(
     {"x-auth-token", "x-storage-token", "x-service-token", "x-container-sync-auth", "authorization", "cookie"}
 )
-_KEY_HEADERS = frozenset({"x-auth-key", "x-storage-pass", "x-container-sync-key", "x-amz-security-token"})
+_CUSTOMER_KEYS = frozenset(
+    f"x-amz-{source}server-side-encryption-customer-key{md5}" for source in ("", "copy-source-") for md5 in ("", "-md5")
+)
+"""The keys of SSE-C and their digests, which are headers or parameters of a presigned URL. They are never logged."""
+_KEY_HEADERS = _CUSTOMER_KEYS | {"x-auth-key", "x-storage-pass", "x-container-sync-key", "x-amz-security-token"}
 _KEYS_BEGIN = ("x-account-meta-temp-url-key", "x-container-meta-temp-url-key")
 _URL_HEADERS = frozenset({"referer"})
 """A page that was opened through a signed URL sends that whole URL as the referrer of its links."""
@@ -144,7 +148,10 @@ def without_secrets(target: str, disclosure: RedactionPolicy) -> str:
         return target
 
     def cut(match: re.Match[str]) -> str:
-        if unquote_plus(match[1]).lower() not in _SECRET_PARAMETERS:
+        name = unquote_plus(match[1]).lower()
+        if name.replace("_", "-") in _CUSTOMER_KEYS:
+            return f"{match[1]}=..."
+        if name not in _SECRET_PARAMETERS:
             return match[0]
         return f"{match[1]}={disclosure.shortened(match[2])}"
 

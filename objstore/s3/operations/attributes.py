@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from objstore.core.uploads import PART_NUMBER_MAX, UPLOAD_ID
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
+from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version
 from objstore.s3.operations.multipart.upload import MultipartUpload
 from objstore.s3.protocol import checksums, etags
@@ -23,11 +24,13 @@ def read(call: S3Call) -> Response:
     requested = {name.strip() for name in (call.header(_HEADER) or "").split(",") if name.strip()}
     if not requested or requested - _NAMES:
         raise S3Error("InvalidArgument", f"{_HEADER} must list one or more of {', '.join(sorted(_NAMES))}.")
+    encryption.prepare_read(call)
     response = call.subrequest("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
     if not response.is_success:
         raise call.failure(response)
     response.discard()
     inner = response.headers
+    encryption.check_read(call, inner)
     etag, stored = etags.etag_of(inner), inner.get(checksums.STORED, "")
     checksum = Checksum.load(stored)
     content: list[tuple[str, Content]] = []

@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from functools import partial
 from urllib.parse import quote
 
+from objstore.core.encryption import default_encryption
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.s3 import encryption
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.actions import parse_copy_source
 from objstore.s3.call import S3Call, written_version
@@ -62,6 +64,7 @@ class CopySource:
         expected = call.environ.get("HTTP_X_AMZ_SOURCE_EXPECTED_BUCKET_OWNER")
         if expected is not None and expected != call.owner_of(account):
             raise S3Error("AccessDenied", f"The source bucket is not owned by {expected[:80]!r}.")
+        encryption.prepare_source(call)
         return cls(account, bucket, key, version)
 
     @property
@@ -87,6 +90,7 @@ class CopySource:
             raise S3Error(code, fields={"Key": self.key})
         if not response.is_success:
             raise call.failure(response)
+        encryption.check_read(call, response.headers)
         return response.headers
 
 
@@ -95,10 +99,17 @@ def copy(call: S3Call) -> Response:
     source = CopySource.of(call)
     replaces = _directive(call) == "REPLACE"
     is_same = (source.account, source.bucket, source.key) == (call.account, call.bucket, call.key)
-    if is_same and source.version is None and not replaces and "HTTP_X_AMZ_STORAGE_CLASS" not in call.environ:
+    if is_same and source.version is None and not replaces and not _changes_storage(call):
         why = "To copy an object to itself, replace its metadata (x-amz-metadata-directive: REPLACE)."
         raise S3Error("InvalidRequest", why)
     return with_heartbeat(call.environ, lambda: _run_copy(call, source, replaces=replaces))
+
+
+def _changes_storage(call: S3Call) -> bool:
+    """Returns whether a copy has a storage class or an encryption of its own."""
+    if "HTTP_X_AMZ_STORAGE_CLASS" in call.environ or encryption.is_stated(call):
+        return True
+    return default_encryption(call.known_sysmeta) is not None
 
 
 def _run_copy(call: S3Call, source: CopySource, *, replaces: bool) -> Response:
@@ -163,7 +174,7 @@ def _send_copy(
 ) -> SubResponse:
     """Copies the source, provided that it still has the ETag in found."""
     headers = stored_headers(call.environ) if replaces else {"CONTENT_TYPE": ""}
-    headers |= new_object_headers(call)
+    headers |= new_object_headers(call) | encryption.of_new_object(call)
     headers["HTTP_X_COPY_FROM"] = quoted(f"{source.bucket}/{source.key}")
     headers["HTTP_X_COPY_FROM_ACCOUNT"] = quoted(source.account)
     headers["HTTP_IF_MATCH"] = found["etag"]
@@ -183,6 +194,7 @@ def _response(
 ) -> Response:
     inner = response.headers
     headers = {"content-type": "application/xml", **written_version(inner), **expiration_of_write(call, inner)}
+    headers |= encryption.response_headers(call, inner)
     if VERSION_ID in found:
         headers["x-amz-copy-source-version-id"] = found[VERSION_ID]
     content: list[tuple[str, Content]] = [

@@ -6,12 +6,15 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.ranges import ByteSpan
 from objstore.core.object_tags import TAGS_HEADER
 from objstore.core.uploads import UPLOAD_ID
 from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import READ_KEY
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
+from objstore.s3 import encryption
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version, written_version
 from objstore.s3.conditions import WriteCondition
@@ -43,6 +46,7 @@ _CLASSES = ("", "STANDARD")
 def read(call: S3Call) -> Response:
     """Handles GetObject and HeadObject."""
     query = version_query(call)
+    encryption.prepare_read(call)
     part = call.query.get("partNumber")
     if part is not None:
         if not (part.isascii() and part.isdigit() and len(part) < 10) or not 1 <= int(part) <= 10_000:
@@ -62,6 +66,8 @@ def read(call: S3Call) -> Response:
         raise call.failure(response)
     inner = response.headers
     headers = s3_response_headers(inner)
+    if ENCRYPTION in inner or READ_KEY in call.environ:
+        headers |= _encryption_of_read(call, response)
     headers["last-modified"] = modified(inner).http_date
     headers["etag"] = f'"{etags.etag_of(inner)}"'
     if VERSION_ID in inner:
@@ -83,6 +89,16 @@ def read(call: S3Call) -> Response:
     if call.query:
         _override(call, headers)
     return Response(status, headers, response.body)
+
+
+def _encryption_of_read(call: S3Call, response: SubResponse) -> dict[str, str]:
+    """Returns the encryption headers of a read. Raises S3Error, and closes the response, if its key is not right."""
+    try:
+        encryption.check_read(call, response.headers)
+    except S3Error:
+        response.close()
+        raise
+    return encryption.response_headers(call, response.headers)
 
 
 def _checksum_of_part(call: S3Call, inner: Mapping[str, str], position: int, whole: Checksum) -> dict[str, str]:
@@ -129,6 +145,7 @@ def put(call: S3Call) -> Response:
     if condition is not None:
         condition.check()
     headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
+    headers.update(encryption.of_new_object(call))
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5
@@ -143,6 +160,8 @@ def put(call: S3Call) -> Response:
     inner = response.headers
     shown = {"etag": f'"{call.stored_etag(response, md5)}"', **written_version(inner)}
     shown.update(expiration_of_write(call, inner))
+    if ENCRYPTION in inner:
+        shown.update(encryption.response_headers(call, inner))
     if call.payload is not None and call.payload.checksum is not None:
         shown.update(call.payload.checksum.headers)
     return Response(HTTPStatus.OK, shown)

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
+from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.headers import UNDERSCORE
 from objstore.s3.protocol.errors import S3Error
 
@@ -41,6 +42,7 @@ _LOST_BY_POST = frozenset(
         "expires",
         "x-delete-at",
         "x-robots-tag",
+        ENCRYPTION,  # The repeated metadata must be encrypted again.
     }
 )
 _META = "x-object-meta-"

@@ -202,7 +202,10 @@ def factory(surroundings: DaemonContext[ContainerSyncDaemonSettings]) -> Contain
         lambda: realms.current,
         lambda device, partition: sync_share_of(ring.current, addresses, port, device, partition),
         RemoteCluster(clients),
-        InternalClient(surroundings.pipeline(settings.internal_client_conf_path, _FILTERS), "objstore container-sync"),
+        InternalClient(
+            surroundings.pipeline(settings.internal_client_conf_path, _FILTERS, decrypts=True),
+            "objstore container-sync",
+        ),
         surroundings.clock,
     )
 

@@ -13,11 +13,13 @@ doc/formats/objects.md.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping, Set
 from urllib.parse import unquote
 
 from objstore.container.passes.sync.peer import KNOWN, RemoteCluster, RowSyncResult, RowSyncStatus
 from objstore.container.passes.sync.target import SyncTarget
+from objstore.core.encryption import needs_customer_key
 from objstore.core.errors import DomainError, InvalidTimestamp
 from objstore.core.http.headers import RESPONSE_HEADERS
 from objstore.core.names import RESERVED
@@ -31,6 +33,7 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.wire.object_read import CHANGED
 
+_log = logging.getLogger("objstore.container-sync")
 _AS_STORED = "multipart-manifest=get&format=raw&symlink=get"
 _PUT_MANIFEST = "?multipart-manifest=put"
 _FLAG = "x-static-large-object"
@@ -85,6 +88,11 @@ class RowSync:
                 # The version is read by its own name, because the link may have changed meanwhile.
                 path = f"/v1/{self._account}/{version}"
                 source = self._open(path)
+            if needs_customer_key(source.headers):
+                _log.warning(
+                    "object=%r: not synced, because only its client has its key (SSE-C)", self._root + row.name
+                )
+                return KNOWN
             if not source.is_success or newest is None:
                 return RowSyncResult(RowSyncStatus.FAILED, f"the local GET returned {source.status}")
             if any(name.startswith(_STILL_ENCRYPTED) for name in source.headers):

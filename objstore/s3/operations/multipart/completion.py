@@ -16,6 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from xml.etree.ElementTree import Element
 
+from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted, text_of
 from objstore.core.uploads import KEY, PART_NUMBER_MAX, PARTS, S3_ETAG, UPLOAD_ID, UploadState, upload_name
@@ -25,6 +26,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import HiddenTarget, KnownSegment
 from objstore.http.wsgi.response import Response
 from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call, written_version
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.expiration import expiration_of_write
@@ -82,6 +84,7 @@ def _complete_or_replay(call: S3Call, upload: MultipartUpload, requested: Sequen
 def _complete(call: S3Call, upload: MultipartUpload, requested: Sequence[RequestedPart], record: _Record) -> _Result:
     """Validates the parts, stores the object and the completion record, and deletes the leftovers. Raises S3Error."""
     upload_headers = upload.record_headers()
+    encryption.of_part(call, upload_headers, is_key_optional=True)
     known = {part.number: part for part in upload.current_parts()}
     parts = bounded_map(_CONCURRENCY, lambda each: _matching_part(upload, each, known.get(each.number)), requested)
     _check_sizes(call, parts)
@@ -189,6 +192,7 @@ class _Result:
     checksum: Checksum | None
     version: str = ""
     is_chosen: bool = False
+    encryption: str = ""
 
 
 def _store_object(
@@ -202,7 +206,7 @@ def _store_object(
     condition = WriteCondition.of(call)
     if condition is not None:
         condition.check()
-    commit = _Commit(upload)
+    commit, encrypted = _Commit(upload), upload_headers.get(ENCRYPTION, "")
     segments = [
         KnownSegment(f"/{upload.container}/{upload.part_name(part.number)}", part.etag, part.size, part.modified)
         for part in parts
@@ -219,7 +223,7 @@ def _store_object(
         headers[environ_key(PARTS)] = f"{len(segments)}/{PARTS_PER_MANIFEST}"
         firsts = range(0, len(segments), PARTS_PER_MANIFEST)
         segments = bounded_map(
-            _CONCURRENCY, lambda first: _store_nested_manifest(call, upload, segments, first), firsts
+            _CONCURRENCY, lambda first: _store_nested_manifest(call, upload, segments, first, encrypted), firsts
         )
     facts = {keys.SEGMENTS: segments, keys.BEFORE_COMMIT: commit.refusal}
     response = call.forward("PUT", query=_PUT_MANIFEST, headers=headers, condition=condition, facts=facts)
@@ -229,7 +233,7 @@ def _store_object(
             raise commit.problem
         raise call.failure(response)
     response.discard()
-    return replace(result, version=response.headers.get(VERSION_ID, ""))
+    return replace(result, version=response.headers.get(VERSION_ID, ""), encryption=encrypted)
 
 
 class _Commit:
@@ -253,15 +257,14 @@ class _Commit:
 
 
 def _store_nested_manifest(
-    call: S3Call, upload: MultipartUpload, segments: Sequence[KnownSegment], first: int
+    call: S3Call, upload: MultipartUpload, segments: Sequence[KnownSegment], first: int, encrypted: str
 ) -> KnownSegment:
     """Stores a nested manifest of some parts, and returns it as a segment for the object's manifest. Raises S3Error."""
     some = segments[first : first + PARTS_PER_MANIFEST]
     name = upload.manifest_name(first + 1)
     facts = {**upload.place(name), keys.SEGMENTS: some}
-    response = call.subrequest(
-        "PUT", key=call.key, query=_PUT_MANIFEST, headers={KEY: quoted(call.key), _ROW_SIZE: "0"}, facts=facts
-    )
+    headers = {KEY: quoted(call.key), _ROW_SIZE: "0", **({ENCRYPTION: encrypted} if encrypted else {})}
+    response = call.subrequest("PUT", key=call.key, query=_PUT_MANIFEST, headers=headers, facts=facts)
     if not response.is_success:
         raise call.failure(response)
     response.discard()
@@ -299,11 +302,15 @@ class _Record:
             raise self._call.failure(response)
         headers = response.headers
         checksum = Checksum.load(headers.get(checksums.STORED, ""))
-        return _Result(headers.get(S3_ETAG, ""), checksum, headers.get(_VERSION, ""))
+        return _Result(
+            headers.get(S3_ETAG, ""), checksum, headers.get(_VERSION, ""), encryption=headers.get(ENCRYPTION, "")
+        )
 
     def write(self, result: _Result) -> None:
         """Stores the record. Raises S3Error."""
         headers = {UPLOAD_ID: self._upload, S3_ETAG: result.etag, "content-type": "application/octet-stream"}
+        if result.encryption:
+            headers[ENCRYPTION] = result.encryption
         if result.version:
             headers[_VERSION] = result.version
         if result.checksum is not None:
@@ -329,7 +336,7 @@ def _response(call: S3Call, result: _Result) -> Response:
     if result.checksum is not None:
         content += [(result.checksum.element, result.checksum.value), ("ChecksumType", result.checksum.type)]
     headers = {"content-type": "application/xml", **written_version({VERSION_ID: result.version or "null"})}
-    headers |= expiration_of_write(call)
+    headers |= expiration_of_write(call) | encryption.response_headers(call, {ENCRYPTION: result.encryption})
     return Response(HTTPStatus.OK, headers, document("CompleteMultipartUploadResult", content))
 
 

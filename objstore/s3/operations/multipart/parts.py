@@ -13,6 +13,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import IteratorInput, SubResponse
+from objstore.s3 import encryption
 from objstore.s3.auth.payload import Payload
 from objstore.s3.call import S3Call
 from objstore.s3.expiration import abort_headers
@@ -44,7 +45,8 @@ def put(call: S3Call) -> Response:
         return with_heartbeat(call.environ, lambda: _copy(call, upload, number))
     if call.environ.get("CONTENT_LENGTH") in (None, "") and "HTTP_TRANSFER_ENCODING" not in call.environ:
         raise S3Error("MissingContentLength")
-    kind = kind_of(upload.record_headers())
+    record = upload.record_headers()
+    kind, stored = kind_of(record), encryption.of_part(call, record)
     if call.payload is None:
         call.payload = Payload(call.environ["wsgi.input"])
     stated = call.payload.algorithm
@@ -52,8 +54,10 @@ def put(call: S3Call) -> Response:
         why = f"This upload uses the checksum algorithm {kind.algorithm.upper()}, not {str(stated).upper()}."
         raise S3Error("InvalidRequest", why)
     md5 = checksums.md5_of_header(call.environ)
-    _, etag = _store_part(call, upload, number, call.payload, kind, {} if md5 is None else {"HTTP_ETAG": md5})
-    headers = {"etag": f'"{etag}"'}
+    if md5 is not None:
+        stored["HTTP_ETAG"] = md5
+    response, etag = _store_part(call, upload, number, call.payload, kind, stored)
+    headers = {"etag": f'"{etag}"', **encryption.response_headers(call, response.headers)}
     checksum = call.payload.checksum or (call.payload.found if kind is not None and kind.is_chosen else None)
     if checksum is not None:
         headers[checksums.HEADER + checksum.algorithm] = checksum.value
@@ -131,7 +135,8 @@ def _copy(call: S3Call, upload: MultipartUpload, number: int) -> Response:
     source = CopySource.of(call)
     found = source.head(call)
     span = _span(call, int(found.get("content-length", "0")))
-    kind = kind_of(upload.record_headers())
+    record = upload.record_headers()
+    kind, stored = kind_of(record), {**encryption.of_part(call, record), "CONTENT_LENGTH": str(span.size)}
     headers = {"x-newest": "true", "if-match": found["etag"]}
     if "HTTP_X_AMZ_COPY_SOURCE_RANGE" in call.environ:
         headers["range"] = f"bytes={span.start}-{span.stop - 1}"
@@ -142,7 +147,7 @@ def _copy(call: S3Call, upload: MultipartUpload, number: int) -> Response:
         if not read.is_success:
             raise call.failure(read)
         call.payload = Payload(IteratorInput(read.body, span.size), size=span.size)
-        response, etag = _store_part(call, upload, number, call.payload, kind, {"CONTENT_LENGTH": str(span.size)})
+        response, etag = _store_part(call, upload, number, call.payload, kind, stored)
     finally:
         read.close()
     content: list[tuple[str, Content]] = [
@@ -151,7 +156,7 @@ def _copy(call: S3Call, upload: MultipartUpload, number: int) -> Response:
     ]
     if kind is not None and kind.is_chosen and call.payload.found is not None:
         content += _checksum(call.payload.found)
-    shown = dict(XML)
+    shown = XML | encryption.response_headers(call, response.headers)
     if VERSION_ID in found:
         shown["x-amz-copy-source-version-id"] = found[VERSION_ID]
     return Response(HTTPStatus.OK, shown, document("CopyPartResult", content))

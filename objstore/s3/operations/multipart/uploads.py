@@ -17,6 +17,7 @@ from objstore.core.uploads import new_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import SystemClock
+from objstore.s3 import encryption
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.call import S3Call
 from objstore.s3.expiration import abort_headers
@@ -50,6 +51,7 @@ def create(call: S3Call) -> Response:
     upload = MultipartUpload(call, new_id(SystemClock().now(), os.urandom(8)))
     headers = policy_values.stored_headers(call)
     headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
+    headers |= encryption.of_new_object(call)
     parties = _parties(call, headers).parameters
     headers[environ_key(KIND)] = joined(kind.stored, parties)
     headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties})
@@ -58,7 +60,7 @@ def create(call: S3Call) -> Response:
         raise call.failure(response)
     response.discard()
     claim_for_upload(call, headers)
-    shown = XML | abort_headers(call, upload.id)
+    shown = XML | abort_headers(call, upload.id) | encryption.response_headers(call, response.headers)
     if kind.is_chosen:
         shown |= {"x-amz-checksum-algorithm": kind.algorithm.upper(), "x-amz-checksum-type": kind.type}
     content = [("Bucket", call.bucket), ("Key", call.key), ("UploadId", upload.id)]
