@@ -66,6 +66,7 @@ PROXY_FILTERS = (
     Filter("keymaster"),
     Filter("kmip_keymaster"),
     Filter("kms_keymaster"),
+    Filter("vault_keymaster"),
     Filter("encryption"),
 )
 STORAGE_FILTERS = (

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from objstore.config.filters import PROXY_FILTERS
 
 _ALIASES = {each.title.replace("-", "_"): each.name for each in PROXY_FILTERS} | {"proxy_server": "proxy"}
-KEYMASTERS = ("keymaster", "kmip_keymaster", "kms_keymaster")
+KEYMASTERS = ("keymaster", "kmip_keymaster", "kms_keymaster", "vault_keymaster")
 _MAY_REPEAT = frozenset({"proxy_logging"})
 
 

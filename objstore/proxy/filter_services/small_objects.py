@@ -37,7 +37,7 @@ from objstore.wire.request import of_policy
 
 RETRY_S = 600.0
 """How long a server that does not support COLLECT gets GETs instead."""
-_ENCRYPTING = ("keymaster", "kmip_keymaster", "kms_keymaster", "encryption")
+_ENCRYPTING = ("keymaster", "kmip_keymaster", "kms_keymaster", "vault_keymaster", "encryption")
 _PLAIN_INSIDE = frozenset({"slo", "dlo", "versioned_writes", "symlink", "proxy_logging", *_ENCRYPTING})
 """The filters that return a plain object (wire/collect.py) exactly as it is stored."""
 _UNSUPPORTED = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED})
