@@ -77,17 +77,21 @@ def javascript_sdk() -> tuple[Path, Path]:
 
 
 def s5cmd() -> Path:
-    """conda-forge's build, since Debian 12 has none; without micromamba, the one in PATH. Raises ToolsMissing."""
+    return from_conda_forge("s5cmd", S5CMD)
+
+
+def from_conda_forge(name: str, package: str) -> Path:
+    """Returns conda-forge's build of a program, or without micromamba the one in PATH. Raises ToolsMissing."""
     micromamba = shutil.which("micromamba")
     if micromamba is None:
-        if (found := shutil.which("s5cmd")) is None:
-            raise ToolsMissing("neither s5cmd nor micromamba, which would install it, is in PATH")
+        if (found := shutil.which(name)) is None:
+            raise ToolsMissing(f"neither {name} nor micromamba, which would install it, is in PATH")
         return Path(found)
 
     def conda_install(folder: Path) -> None:
-        run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", S5CMD])
+        run([micromamba, "create", "-y", "-q", "-p", str(folder), "--override-channels", "-c", "conda-forge", package])
 
-    return _installed("s5cmd", S5CMD.encode(), conda_install) / "bin" / "s5cmd"
+    return _installed(name, package.encode(), conda_install) / "bin" / name
 
 
 def hadoop() -> tuple[Path, str]:

@@ -47,7 +47,8 @@ def bucket(commands):
 
 def test_settings_apply_to_s3_clients(commands, s3, bucket):
     shown = json.loads(commands.ok("bucket", "create", bucket, "--quota", "1 KiB", "--versioning", "--json"))
-    assert shown == {"name": bucket, "objects": 0, "bytes": 0, "quota": 1024, "versioning": "on", "public": "no"}
+    settings = {"quota": 1024, "versioning": "on", "public": "no", "encryption": "off"}
+    assert shown == {"name": bucket, "objects": 0, "bytes": 0, **settings}
     assert bucket in [row["name"] for row in json.loads(commands.ok("bucket", "list", "--json"))]
     assert b"BucketAlreadyExists" in s3("PUT", f"/{bucket}", user="stranger")[1]
     assert b"<Status>Enabled<" in s3("GET", f"/{bucket}?versioning")[1]
@@ -56,6 +57,13 @@ def test_settings_apply_to_s3_clients(commands, s3, bucket):
     assert "quota       none\n" in commands.ok("bucket", "set", bucket, "--quota", "None", "--versioning", "OFF")
     assert b"<Status>Suspended<" in s3("GET", f"/{bucket}?versioning")[1]
     assert s3("PUT", f"/{bucket}/big", b"x" * 2000)[0] == 200
+
+
+def test_the_default_encryption_is_set_and_removed(commands, s3, bucket):
+    for value, shown in (("AES256", "on"), ("kms:alias/aws/s3", "kms:alias/aws/s3"), ("none", "off")):
+        assert json.loads(commands.ok("bucket", "set", bucket, "--encryption", value, "--json"))["encryption"] == shown
+        assert s3("GET", f"/{bucket}?encryption")[0] == (404 if shown == "off" else 200)
+    assert "The key 'absent' does not exist" in str(commands("bucket", "set", bucket, "--encryption", "kms:absent"))
 
 
 def test_public_levels_replace_other_public_grants_and_keep_private_ones(commands, s3, bucket):

@@ -67,7 +67,7 @@ def test_a_copy_source_copies(presign, nobody, main, key):
 REFUSED = {
     "a wrong checksum": ({"x-amz-checksum-crc32": value("crc32", b"other")}, 400, "BadDigest"),
     "the checksum of no bytes": ({"x-amz-checksum-crc32": "AAAAAA=="}, 400, "BadDigest"),
-    "encryption": ({"x-amz-server-side-encryption": "AES256"}, 501, "NotImplemented"),
+    "encryption": ({"x-amz-server-side-encryption": "AES128"}, 400, "InvalidArgument"),
     "another owner": ({"x-amz-expected-bucket-owner": "another"}, 403, "AccessDenied"),
     "a line break": ({"x-amz-meta-a": "1\r\nx-amz-acl: public-read"}, 400, "InvalidArgument"),
     "a name with a colon": ({"x-amz-meta-a:b": "1"}, 400, "InvalidArgument"),

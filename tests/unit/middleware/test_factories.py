@@ -21,7 +21,7 @@ NEEDED = {
     "ldapauth": {"ldap_url": "ldaps://127.0.0.1", "user_base": "ou=people", "group_base": "ou=groups"},
     "keymaster": {"encryption_root_secret": "A" * 44},
 }
-ASKS_A_SERVICE = ("kmip_keymaster", "kms_keymaster")
+ASKS_A_SERVICE = ("kmip_keymaster", "kms_keymaster", "vault_keymaster")
 """Made only with a service that answers (tests/integration/middleware/encryption)."""
 
 

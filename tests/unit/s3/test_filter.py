@@ -122,7 +122,7 @@ def test_nothing_is_asked_of_the_pipeline_before_the_signature_holds(change, sta
     ("method", "target"),
     [
         ("PUT", "/photos?replication"),
-        ("DELETE", "/photos?encryption"),
+        ("DELETE", "/photos?website"),
         ("PUT", "/photos/a?retention"),
         ("DELETE", "/photos/a?legal-hold"),
         ("POST", "/photos/a?select&select-type=2"),
@@ -138,8 +138,7 @@ def test_what_nobody_serves_is_refused_before_anything_is_asked(method, target):
 @pytest.mark.parametrize(
     "name",
     [
-        "x-amz-server-side-encryption-customer-algorithm",
-        "x-amz-server-side-encryption",
+        "x-amz-server-side-encryption-context",
         "x-amz-object-lock-mode",
         "x-amz-write-offset-bytes",
     ],

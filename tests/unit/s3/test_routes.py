@@ -45,7 +45,7 @@ def test_no_operation_is_taken_for_the_one_without_its_subresource(method, level
 
 @pytest.mark.parametrize(
     "name",
-    "accelerate analytics encryption intelligent-tiering inventory logging metrics notification object-lock "
+    "accelerate analytics intelligent-tiering inventory logging metrics notification object-lock "
     "replication requestPayment website".split(),
 )
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
@@ -58,10 +58,7 @@ def test_a_setting_that_cannot_be_made_is_refused(method, name):
 @pytest.mark.parametrize(
     ("name", "value"),
     [
-        ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
-        ("x-amz-server-side-encryption-customer-key", "a2V5"),
-        ("x-amz-server-side-encryption", "aws:kms"),
-        ("x-amz-copy-source-server-side-encryption-customer-key", "a2V5"),
+        ("x-amz-server-side-encryption-context", "e30="),
         ("x-amz-object-lock-mode", "COMPLIANCE"),
         ("x-amz-object-lock-retain-until-date", "2030-01-01T00:00:00Z"),
         ("x-amz-object-lock-legal-hold", "ON"),

@@ -9,7 +9,6 @@ from tests.support.pipeline import RecordingApp
 from tests.support.s3_calls import STRANGER, make_call
 
 ERRORS = {
-    "encryption": "ServerSideEncryptionConfigurationNotFoundError",
     "object-lock": "ObjectLockConfigurationNotFoundError",
     "replication": "ReplicationConfigurationNotFoundError",
     "website": "NoSuchWebsiteConfiguration",
