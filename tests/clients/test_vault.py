@@ -6,8 +6,8 @@ import pytest
 
 from objstore.config.errors import ConfigError
 from objstore.middleware.encryption.vault_keymaster import filter_factory
+from tests.clients import tools
 from tests.clients.drivers import Command
-from tests.clients.tools import from_conda_forge
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster, until
@@ -15,14 +15,13 @@ from tests.support.ports import PortBlock
 
 pytestmark = pytest.mark.long
 
-VAULT = "vault=1.21.4"
 POLICY = 'path "transit/decrypt/objstore" { capabilities = ["update"] }'
 
 
 @pytest.fixture(scope="module")
 def settings(tmp_path_factory):
     """Starts Vault, and yields the settings of a keymaster with a default secret and the secret `finance`."""
-    folder, ports, program = tmp_path_factory.mktemp("vault"), PortBlock(), from_conda_forge("vault", VAULT)
+    folder, ports, program = tmp_path_factory.mktemp("vault"), PortBlock(), tools.vault()
     address, log = f"127.0.0.1:{ports.first}", folder / "log"
     environ = {"HOME": str(folder), "VAULT_ADDR": f"http://{address}", "VAULT_TOKEN": "root", "NO_PROXY": "*"}
     start = [

@@ -10,6 +10,7 @@ from tests.s3_replay.run import Endpoint, Exceptions, run_case
 from tests.s3_replay.values import KMS_KEYS
 from tests.support.cluster import Cluster
 from tests.support.encryption import add_named_keys
+from tests.support.quiet_daemons import quiet_daemons
 
 pytestmark = pytest.mark.cluster
 
@@ -27,6 +28,7 @@ def endpoint(tmp_path_factory):
         cluster.configure("filter:tempauth", key, value)
     cluster.configure("filter:s3api", "allow_signature_v2", "yes")
     add_named_keys(cluster, *KMS_KEYS.values())
+    quiet_daemons(cluster)
     with cluster:
         yield Endpoint(*cluster.address)
 

@@ -22,6 +22,7 @@ from tests.s3.minio import KMS_KEY, running_minio
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
 from tests.support.encryption import add_named_keys
+from tests.support.quiet_daemons import quiet_daemons
 
 USERS = {"main": ("main:user", "secret-of-main-0123456789"), "alt": ("alt:user", "secret-of-alt-0123456789")}
 _numbers = itertools.count(1)
@@ -92,9 +93,7 @@ def endpoint(request, tmp_path_factory):
     for name, key in USERS.values():
         cluster.add_user(name, key, ".admin")
     add_named_keys(cluster, KMS_KEY)
-    for kind in ("account", "container", "object"):
-        # What the suite makes need not be compared again every half minute.
-        cluster.configure(f"{kind}-replicator", "interval", 3600, kind=kind)
+    quiet_daemons(cluster)
     with cluster:
         yield cluster.address
 

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import shlex
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 from objstore.admin.reports.moves import Drive, left_to_move
 from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.diagnosis import STEPS
 from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.report import Status, cluster_status
@@ -22,26 +24,6 @@ from objstore.daemon import recon
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.process import control
 
-STEPS = {
-    "copies": "Restore the unresponsive nodes and drives, or replace the drive: objstore drive replace --help",
-    "node": "objstore node start {directory} {node}",
-    "process": "Check the logs in {directory}/log to see why the process exits.",
-    "disk": "Mount the drive again, or replace it: objstore drive replace --help",
-    "empty": "Check that the correct drive is mounted. Replication will fill it.",
-    "votes": "Keep the other nodes running until the backfill has finished.",
-    "near-full": "Add a drive: objstore drive add --help",
-    "full": "Add a drive: objstore drive add --help",
-    "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
-    "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
-    "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
-    "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
-    "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",
-    "replication": "Check {directory}/log/daemons-{node}.log to see why no pass finishes.",
-    "wrong-server": "Stop the server that has taken this address, then start the node that belongs there.",
-    "ring": "Copy the current ring file to that node.",
-    "unknown": "objstore doctor {directory}",
-}
-"""The suggested fix for each kind of reason (HealthProblem.what)."""
 MOVES_S = 1.0
 """The deadline for listing the partitions of all drives, so that a stalled drive does not block the rest of the
 report."""
@@ -53,8 +35,25 @@ def node_report(directory: ClusterDirectory) -> dict[str, Any]:
     Raises control.NotRunning.
     """
     status = cluster_status(directory, control.send_command(directory.run, {"do": "status"}))
-    moves = call_with_timeout({"": lambda: _leaving(directory)}, MOVES_S)
-    return report(str(directory.root), status, moves.get("", {}), _errors(directory))
+    calls = {"leaving": lambda: _leaving(directory), "sharing": lambda: _sharing(directory, status.facts.disks)}
+    results = call_with_timeout(calls, MOVES_S)
+    found = report(str(directory.root), status, results.get("leaving", {}), _errors(directory))
+    for node in found["nodes"]:
+        for drive in node["drives"]:
+            drive["sharing"] = results.get("sharing", {}).get((node["name"], drive["name"]), 1)
+    return found
+
+
+def _sharing(directory: ClusterDirectory, disks: Iterable[DriveSnapshot]) -> Mapping[Drive, int]:
+    """Returns for each usable drive how many drives are on its file system, whose size must be counted only once."""
+    try:
+        roots = {server.node: server.devices for server in RingAdmin(directory).servers}
+        usable = ((disk.node, disk.device) for disk in disks if not disk.problem and disk.node in roots)
+        systems = {(node, drive): (roots[node] / drive).stat().st_dev for node, drive in usable}
+    except (DomainError, ConfigError, OSError):
+        return {}  # These problems are already among the reasons.
+    counts = Counter(systems.values())
+    return {drive: counts[system] for drive, system in systems.items()}
 
 
 def _errors(directory: ClusterDirectory) -> dict[Drive, int]:

@@ -78,10 +78,13 @@ ROUTES = {
     ("POST", "/v1/drives/look"): _Route(Agent.inspect_drives, 1 << 18),
     ("POST", "/v1/drives/ready"): _Route(Agent.prepare, _SMALL),
     ("PUT", "/v1/token-key"): _Route(Agent.put_token_key, _SMALL),
+    ("GET", "/v1/traffic"): _Route(Agent.traffic, 0),
+    ("PUT", "/v1/traffic"): _Route(Agent.put_traffic, 1 << 17),
     ("PUT", "/v1/users"): _Route(Agent.change_user, 1 << 15),
     ("PUT", "/v1/access-keys"): _Route(Agent.put_access_keys, 1 << 19),
     ("GET", "/v1/reports/status"): _Route(lambda agent, _: agent.report("status"), 0),
     ("GET", "/v1/reports/requests"): _Route(lambda agent, _: agent.report("requests"), 0),
+    ("GET", "/v1/reports/totals"): _Route(lambda agent, _: agent.report("totals"), 0),
     ("GET", "/v1/rings"): _Route(Agent.rings, 0, _OCTETS),
     ("PUT", "/v1/rings"): _Route(Agent.install, BYTES_MAX),
     ("PUT", "/v1/rings/forced"): _Route(Agent.install_by_force, BYTES_MAX),
@@ -100,7 +103,7 @@ class AgentApp:
         try:
             response = self._respond(request, (request.method, environ[RAW_TARGET]))
         except Exception as error:  # The request boundary.
-            response = _error(error, request)
+            response = response_of_error(error, request)
         return cast(Iterable[bytes], response(environ, start_response))  # WebOb has no type annotations.
 
     def _respond(self, request: management.Request, route_key: tuple[str, str]) -> management.Response:
@@ -124,7 +127,7 @@ class AgentApp:
         return response_of(HTTPStatus.OK, {"Content-Type": route.content_type}, result)
 
 
-def _error(error: Exception, request: management.Request) -> management.Response:
+def response_of_error(error: Exception, request: management.Request) -> management.Response:
     if isinstance(error, VersionConflict | ChangeRefused | ForeignRing):
         return response_of(HTTPStatus.CONFLICT, {"Content-Type": JSON}, encode_refusal(error))
     status = _STATUS.get(type(error))

@@ -21,11 +21,12 @@ PENDING_COUNTED = 20_000
 def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
     """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
     if not path.is_dir():
-        return DriveSnapshot(node, path.name, f"missing: {os.path.normpath(path)} does not exist")
+        where = os.readlink(path) if os.path.islink(path) else os.path.normpath(path)
+        return DriveSnapshot(node, path.name, f"missing: {where} does not exist")
     if mount_check and not os.path.ismount(path):
         return DriveSnapshot(node, path.name, f"unmounted: nothing is mounted at {os.path.normpath(path)}")
     try:
-        status = os.statvfs(path)
+        status, file_system = os.statvfs(path), os.stat(path).st_dev
         pending, is_bound_reached, oldest_s = count_async_pendings(path)
         quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
     except OSError as error:
@@ -40,6 +41,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
         pending=pending,
         is_bound_reached=is_bound_reached,
         pending_oldest_s=oldest_s,
+        file_system=file_system,
     )
 
 

@@ -113,6 +113,8 @@ use = egg:objstore#encryption
 _OWN = """
 [objstore]
 consistency = strong
+# Connections between servers prove the key in cluster.key. Change this on all nodes with: objstore traffic DIR MODE
+cluster_traffic = {traffic}
 """
 
 
@@ -129,12 +131,12 @@ class Admin:
         return {"fernet_keys": fernet_key, f"user_{self.account}_{self.user}": f"{self.key} .admin"}
 
 
-def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str]) -> str:
+def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str], encrypts_traffic: bool = False) -> str:
     """Returns the text of swift.conf. `policy_names` is in index order, and the first policy is the default."""
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
-    return text + _OWN
+    return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 
 
 def proxy_conf(
@@ -164,7 +166,8 @@ def server_conf(
 ) -> str:
     """Returns the text of a storage server's file.
 
-    rsync: The base URL of the rsync modules, rsync://HOST:PORT (cluster/local/rsyncd.py).
+    rsync: The base URL of the rsync modules, rsync://HOST:PORT (cluster/local/rsyncd.py), or "" to replicate without
+    rsync.
     devices: The parent directory of the node's drives. "" selects the one inside the cluster directory.
     """
     assert kind in STORAGE_KINDS
@@ -194,6 +197,9 @@ def _daemons(kind: str, rsync: str, *, is_shared: bool) -> str:
         if settings is None or name.partition("-")[0] != kind:
             continue
         overrides = {**settings.OF_NEW_CLUSTER, **(settings.OF_ONE_MACHINE if is_shared else {})}
+        if not rsync and "rsync_module" in overrides:
+            del overrides["rsync_module"]
+            overrides |= {"sync_method": "ssync"} if kind == "object" else {"rsync_module": ""}
         if overrides:
             values = {key: value.format(rsync=rsync, kind=kind) for key, value in overrides.items()}
             text += f"\n[{name}]\n{_lines(values)}\n"
@@ -202,7 +208,7 @@ def _daemons(kind: str, rsync: str, *, is_shared: bool) -> str:
 
 def _lines(settings: Mapping[str, str]) -> str:
     """Formats settings as ini lines. The continuation lines of a value are indented."""
-    return "\n".join(f"{key} = {value}".replace("\n", "\n    ") for key, value in settings.items())
+    return "\n".join(f"{key} = {value}".replace("\n", "\n    ").rstrip() for key, value in settings.items())
 
 
 def _pointer(kind: str) -> str:
