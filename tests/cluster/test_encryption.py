@@ -9,8 +9,8 @@ from urllib.parse import quote
 import pytest
 
 from tests.s3.client import Client
+from tests.s3.encryption import KEY, KEY_ID, MODES, OURS, SSE, VERSIONING, default, set_default, to_read
 from tests.s3.signing import Signer
-from tests.s3.test_encryption import KEY, KEY_ID, MODES, OURS, SSE, VERSIONING, default, set_default, to_read
 from tests.s3.uploads import Upload
 from tests.support.cluster import Cluster, until
 from tests.support.encryption import add_named_keys
@@ -97,6 +97,17 @@ def test_the_swift_api_cannot_read_the_body_of_an_sse_c_object(cluster, s3):
         assert cluster.request("COPY", f"/bucket/{name}", headers={"Destination": "bucket/copy"})[0] == 400
         assert cluster.request("HEAD", f"/bucket/{name}")[1]["content-length"] == str(len(SECRET))
         assert cluster.request("DELETE", f"/bucket/{name}")[0] == 204
+
+
+def test_an_sse_c_object_with_nested_manifests_is_read(cluster, s3):
+    cluster.configure("filter:s3api", "min_segment_size", 1)
+    cluster.reload()
+    upload, parts = Upload(s3, "/bucket/k", OURS), [b"%03d" % number for number in range(1, 131)]
+    for number, body in enumerate(parts, start=1):
+        upload.put(number, body, OURS)
+    assert upload.complete().status == 200
+    assert (s3.get("/bucket/k", OURS).body, s3.get("/bucket/k", OURS, partNumber=130).body) == (b"".join(parts), b"130")
+    assert s3.get("/bucket/k").code == "InvalidRequest"
 
 
 def test_customer_keys_from_other_machines_need_https(cluster, s3):

@@ -147,6 +147,7 @@ def test_nodes_form_one_cluster_in_any_order_and_with_restarts(release):
         until(lambda: pod.raw_request("GET", "/health/ready")[0] == 200, "the pod is ready", 120, 0.5)  # noqa: B023
     release.check(a, b, c)
     assert users(a) == users(b) == users(c)
+    assert len({(pod.directory.etc / "keymaster.conf").read_text() for pod in (a, b, c)}) == 1
     assert c.execute("user", "add", c.directory.root, "team:ann")[0] == 0
     assert users(a) == users(b) == users(c) and "user_team_ann" in users(a)
     assert not any(AUTH["clusterSecret"] in pod.output() + pod.logs() for pod in (a, b, c))

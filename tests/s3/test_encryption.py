@@ -1,67 +1,38 @@
 """Server-side encryption: SSE-S3, SSE-KMS, SSE-C and bucket defaults."""
 
-import hashlib
 import itertools
 import json
 import random
-from base64 import b64encode
 
 import pytest
 
+from tests.s3.client import quoted
 from tests.s3.differences import minio_differs
+from tests.s3.encryption import (
+    ALGORITHM,
+    KEY,
+    KEY_ID,
+    KEY_MD5,
+    MODES,
+    OURS,
+    SSE,
+    THEIRS,
+    VERSIONING,
+    configuration,
+    customer,
+    default,
+    expected,
+    of_source,
+    reported,
+    set_default,
+    to_read,
+)
 from tests.s3.minio import KMS_KEY
 from tests.s3.uploads import Upload
 
-SSE = "x-amz-server-side-encryption"
-KEY_ID = f"{SSE}-aws-kms-key-id"
-ALGORITHM, KEY, KEY_MD5 = (f"{SSE}-customer-{name}" for name in ("algorithm", "key", "key-md5"))
 BODY = random.Random(1).randbytes(70_001)
 """Long enough to be streamed, and not a whole number of AES blocks."""
 PART = random.Random(2).randbytes(5 << 20)
-VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-
-
-def customer(secret):
-    return {
-        ALGORITHM: "AES256",
-        KEY: b64encode(secret).decode(),
-        KEY_MD5: b64encode(hashlib.md5(secret).digest()).decode(),
-    }
-
-
-def of_source(headers):
-    return {name.replace("x-amz-", "x-amz-copy-source-"): value for name, value in to_read(headers).items()}
-
-
-def to_read(headers):
-    return {name: value for name, value in headers.items() if "customer" in name}
-
-
-def reported(answer):
-    """The encryption headers of a response. MinIO reports a key's name as an ARN."""
-    return {name: value.removeprefix("arn:aws:kms:") for name, value in answer.headers.items() if name.startswith(SSE)}
-
-
-def expected(headers):
-    return {name: value for name, value in headers.items() if name != KEY}
-
-
-def configuration(rule):
-    return f"<ServerSideEncryptionConfiguration>{rule}</ServerSideEncryptionConfiguration>".encode()
-
-
-def default(algorithm, key_id="", more=""):
-    named = f"<KMSMasterKeyID>{key_id}</KMSMasterKeyID>" if key_id else ""
-    applied = f"<SSEAlgorithm>{algorithm}</SSEAlgorithm>{named}"
-    return f"<Rule><ApplyServerSideEncryptionByDefault>{applied}</ApplyServerSideEncryptionByDefault>{more}</Rule>"
-
-
-def set_default(client, bucket, rule):
-    return client.put(f"{bucket}?encryption", configuration(rule))
-
-
-OURS, THEIRS = customer(bytes(range(32))), customer(b"B" * 32)
-MODES = {"plain": {}, "sse-s3": {SSE: "AES256"}, "sse-kms": {SSE: "aws:kms", KEY_ID: KMS_KEY}, "sse-c": OURS}
 ENCRYPTED = [name for name in MODES if name != "plain"]
 NEEDS_TLS = "MinIO refuses SSE-C without TLS, as AWS does. objstore also accepts it from a loopback address."
 needs_tls = minio_differs("400|InvalidRequest", NEEDS_TLS)
@@ -102,6 +73,7 @@ def test_a_copy_has_the_encryption_of_its_own_request(main, key, source, target)
     assert (read.body, reported(read)) == (BODY[5:69001], expected(written))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ENCRYPTED)
 @case_needs_tls
 def test_a_multipart_object_is_read_across_its_parts(main, key, mode):
@@ -132,6 +104,14 @@ def test_a_version_keeps_its_encryption(main, empty_bucket, mode):
     assert main.delete(f"{key}?versionId={second}").status == 204
     assert main.get(key, keys).body == BODY
     assert main.get(key).status == (400 if keys else 200)
+
+
+@pytest.mark.parametrize("letter", ["k", "é"])
+def test_the_longest_key_is_encrypted(main, bucket, letter):
+    key = f"{bucket}/{quoted(letter * (1024 // len(letter.encode())))}"
+    for body in (b"small", BODY):
+        assert main.put(key, body, {SSE: "AES256", "x-amz-meta-colour": "blue"}).status == 200
+        assert main.get(key).body == body
 
 
 def test_a_copy_onto_itself_encrypts_an_object(main, key):

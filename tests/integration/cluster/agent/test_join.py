@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import stat
 from dataclasses import replace
 
@@ -49,10 +50,27 @@ def test_a_node_that_joins_has_the_clusters_secrets_and_the_same_rings(agents):
     assert users in second.directory.proxy_conf.read_text()
 
 
+def test_a_node_that_joins_encrypts_like_the_first(agents):
+    first = agents.first()
+    conf = first.directory.proxy_conf
+    conf.write_text(conf.read_text().replace("encrypt = requested", "encrypt = all"))
+    second = agents.join("z2")
+    assert (second.etc / "keymaster.conf").read_text() == (first.etc / "keymaster.conf").read_text()
+    assert "keymaster encryption" in " ".join(second.directory.proxy_conf.read_text().split())
+    assert values(second.directory.proxy_conf, "encrypt") == ["all"]
+
+
+def test_a_node_that_joins_a_cluster_without_encryption_gets_no_root_secret(agents):
+    conf = agents.first().directory.proxy_conf
+    conf.write_text(re.sub(r"keymaster\s+encryption ", "", conf.read_text()))
+    second = agents.join("z2")
+    assert not (second.etc / "keymaster.conf").exists() and "encryption" not in second.directory.proxy_conf.read_text()
+
+
 def test_files_with_keys_are_for_their_owner_only(agents):
     agents.first()
     second = agents.join("z2")
-    for name in ("cluster.key", "agent.key", "swift.conf", "proxy-server.conf"):
+    for name in ("cluster.key", "agent.key", "swift.conf", "proxy-server.conf", "keymaster.conf"):
         assert stat.S_IMODE((second.etc / name).stat().st_mode) == 0o600, name
 
 
@@ -175,7 +193,8 @@ def test_no_secret_is_in_any_log(agents):
     planted += values(first.directory.proxy_conf, "fernet_keys", "user_") + values(
         second.etc / "swift.conf", "swift_hash"
     )
-    assert len(planted) == 8
+    planted += values(second.etc / "keymaster.conf", "encryption_root_secret")
+    assert len(planted) == 9
     assert not [secret for secret in planted if secret in text]
 
 
