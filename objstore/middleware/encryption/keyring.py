@@ -12,16 +12,20 @@ path. See doc/formats/encryption.md.
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from objstore.core.names import ClientPath, wsgi_of
 from objstore.middleware.encryption.crypto import mac
-from objstore.middleware.encryption.crypto_meta import DecryptionError, KeyId
+from objstore.middleware.encryption.crypto_meta import CryptoMeta, DecryptionError, KeyId
 
 VERSIONS = ("1", "2", "3")
 WRITTEN_VERSION = "2"
 """The version that Swift writes by default, and that every Swift release reads."""
+_KEY_ID_CHARACTERS_MAX = 4096
+"""A key id is part of a header, which servers limit to 8 KiB. A byte of its path takes up to eight characters."""
+_SHORT_PATH_BYTES = 480
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +62,7 @@ class Keyring:
         secret_id = secret_id or self._active_id
         account, container, obj = _names(path)
         secret = self._secrets[secret_id]
-        full = f"/{account}/{container}/{obj}"
+        full = _key_path(f"/{account}/{container}/{obj}")
         # The bug of version 1 is reproduced for reads, but never for writes.
         version = "2" if self._version == "1" and obj.startswith("/") else self._version
         return EncryptionKeys(
@@ -78,7 +82,8 @@ class Keyring:
     def object_keys(self, path: ClientPath) -> Iterable[bytes]:
         """Returns every key that an object of this name might use, whichever secret was active when it was written."""
         account, container, obj = _names(path)
-        names = [f"/{account}/{container}/{obj}"]
+        full = f"/{account}/{container}/{obj}"
+        names = list(dict.fromkeys((full, _key_path(full))))
         if obj.startswith("/"):
             names.append(obj)
         return [mac(secret, name.encode()) for secret in self._secrets.values() for name in names]
@@ -91,6 +96,15 @@ class Keyring:
             name = "without an id" if key_id.secret_id is None else f"{key_id.secret_id[:64]!r}"
             raise DecryptionError(f"the root secret {name} is not configured; restore it in the keymaster's settings")
         return secret
+
+
+def _key_path(full: str) -> str:
+    """Returns the path from which a new object's key is derived: its own, or a digest if that is too long to store."""
+    data = full.encode()
+    if len(data) <= _SHORT_PATH_BYTES:
+        return full
+    is_storable = len(CryptoMeta(key_id=KeyId(WRITTEN_VERSION, wsgi_of(full))).dump()) <= _KEY_ID_CHARACTERS_MAX
+    return full if is_storable else f"/.long/sha256/{hashlib.sha256(data).hexdigest()}"
 
 
 def _path_bytes(key_id: KeyId) -> bytes:
