@@ -24,6 +24,9 @@ from objstore.middleware.auth.tempauth.filter import Tempauth
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.cache import Cache
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
+from objstore.middleware.encryption.filter import Encryption
+from objstore.middleware.encryption.keymaster import Keymaster
+from objstore.middleware.encryption.keyring import Keyring
 from objstore.middleware.gatekeeper import Gatekeeper, GatekeeperSettings
 from objstore.middleware.listing_formats import ListingFormats
 from objstore.middleware.monitoring.healthcheck import Healthcheck, HealthcheckSettings
@@ -87,6 +90,7 @@ _CONTAINER = ContainerInfo(200)
 _INFOS = Infos()
 
 FILTERS: tuple[tuple[str, Callable[[WSGIApp], WSGIApp]], ...] = (
+    ("encryption", lambda app: Keymaster(Encryption(app, Limits(), only_requested=True), Keyring({None: bytes(32)}))),
     ("symlink", lambda app: Symlink(app, SymlinkSettings())),
     ("versioned_writes", lambda app: VersionedWrites(app, VersionedWritesSettings(), Limits())),
     ("dlo", lambda app: Dlo(app, DloSettings(), 10000)),

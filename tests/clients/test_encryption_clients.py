@@ -1,12 +1,14 @@
 """boto3 and rclone with server-side encryption."""
 
 import os
+from contextlib import closing
 
 import pytest
 
 from tests.clients import s3
 from tests.clients.drivers import ClientFailed, Command
 from tests.clients.tools import python_with
+from tests.support.cluster import Cluster
 
 pytestmark = pytest.mark.long
 
@@ -46,14 +48,23 @@ def test_boto3_transfers_and_copies_in_every_mode(cluster):
     assert Command(python_with("s3"), s3.environ(cluster)).output(["-c", WITH_BOTO3]) == "InvalidRequest\n"
 
 
-def test_rclone_uses_a_customers_key(cluster, tmp_path):
+@pytest.fixture
+def with_https(tmp_path):
+    """rclone refuses to send a customer's key over plain HTTP."""
+    with closing(Cluster(tmp_path / "cluster", nodes=1, replicas=1)) as cluster:
+        yield cluster.start("--no-daemons", "--tls-self-signed")
+
+
+def test_rclone_uses_a_customers_key(with_https, tmp_path):
+    cluster = with_https
     rclone = s3.Rclone(cluster, tmp_path).command.output
     source, target = tmp_path / "source", tmp_path / "target"
     source.mkdir()
     files = {"empty": b"", "small": b"text", "large": os.urandom(11 << 20)}
     for name, body in files.items():
         (source / name).write_bytes(body)
-    once = ["--retries", "1", "--low-level-retries", "1"]
+    once = ["--retries", "1", "--low-level-retries", "1", "--ca-cert", str(cluster.directory.etc / "tls/ca.crt")]
+    once += ["--s3-endpoint", cluster.endpoint.replace("http:", "https:")]
     keyed = [*once, "--s3-sse-customer-algorithm", "AES256", "--s3-sse-customer-key", "k" * 32]
     rclone(["copy", *keyed, "--s3-upload-cutoff", "5M", str(source), "here:rclone-sealed/a"])
     rclone(["copy", *keyed, "here:rclone-sealed/a", "here:rclone-sealed/b"])
@@ -61,4 +72,3 @@ def test_rclone_uses_a_customers_key(cluster, tmp_path):
     assert {path.name: path.read_bytes() for path in target.iterdir()} == files
     with pytest.raises(ClientFailed, match="400"):
         rclone(["copy", *once, "here:rclone-sealed/a", str(tmp_path / "without")])
-    rclone(["purge", "here:rclone-sealed"])

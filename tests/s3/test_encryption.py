@@ -35,6 +35,7 @@ BODY = random.Random(1).randbytes(70_001)
 PART = random.Random(2).randbytes(5 << 20)
 ENCRYPTED = [name for name in MODES if name != "plain"]
 NEEDS_TLS = "MinIO refuses SSE-C without TLS, as AWS does. objstore also accepts it from a loopback address."
+OWN_CODE = "MinIO has a code of its own for a key that does not exist."
 needs_tls = minio_differs("400|InvalidRequest", NEEDS_TLS)
 case_needs_tls = minio_differs("400|InvalidRequest", NEEDS_TLS, cases="sse-c")
 
@@ -57,6 +58,11 @@ def test_objects_and_ranges_are_read_back_with_their_encryption(main, key, mode)
 
 @pytest.mark.parametrize(("source", "target"), list(itertools.product(MODES, MODES)))
 @case_needs_tls
+@minio_differs(
+    r"\(200, {}\)",
+    "MinIO omits the encryption from CopyObject. AWS has it.",
+    cases="^(plain|sse-s3|sse-kms)-sse-(s3|kms)$",
+)
 def test_a_copy_has_the_encryption_of_its_own_request(main, key, source, target):
     written = THEIRS if target == "sse-c" else MODES[target]
     assert main.put(key, BODY, {**MODES[source], "x-amz-meta-colour": "blue"}).status == 200
@@ -76,6 +82,7 @@ def test_a_copy_has_the_encryption_of_its_own_request(main, key, source, target)
 @pytest.mark.long
 @pytest.mark.parametrize("mode", ENCRYPTED)
 @case_needs_tls
+@minio_differs("{} ==", "MinIO omits the encryption from a response of the upload. AWS has it.", cases="sse-(s3|kms)")
 def test_a_multipart_object_is_read_across_its_parts(main, key, mode):
     keys = to_read(MODES[mode])
     upload = Upload(main, key, MODES[mode])
@@ -107,11 +114,13 @@ def test_a_version_keeps_its_encryption(main, empty_bucket, mode):
 
 
 @pytest.mark.parametrize("letter", ["k", "é"])
+@minio_differs("KeyError", "MinIO refuses a key with such a long segment. AWS allows 1,024 bytes.")
 def test_the_longest_key_is_encrypted(main, bucket, letter):
     key = f"{bucket}/{quoted(letter * (1024 // len(letter.encode())))}"
     for body in (b"small", BODY):
-        assert main.put(key, body, {SSE: "AES256", "x-amz-meta-colour": "blue"}).status == 200
-        assert main.get(key).body == body
+        etag = main.put(key, body, {SSE: "AES256", "x-amz-meta-colour": "blue"}).headers["etag"]
+        assert main.get(key, {"if-match": etag}).body == body
+        assert etag in main.get(bucket, prefix=letter * 100).texts("Contents/ETag")
 
 
 def test_a_copy_onto_itself_encrypts_an_object(main, key):
@@ -141,6 +150,8 @@ INVALID = {
 
 @pytest.mark.parametrize(("headers", "code"), INVALID.values(), ids=INVALID)
 @case_needs_tls
+@minio_differs("kms:KeyNotFound", OWN_CODE, cases="unknown key|malformed key")
+@minio_differs("NotImplemented", "objstore lacks these features, and says so.", cases="context|dual layer")
 def test_invalid_headers_store_nothing(main, key, headers, code):
     assert main.put(key, b"x", headers).code == code
     assert main.ask("POST", f"{key}?uploads", b"", headers).code == code
@@ -221,6 +232,12 @@ INVALID_RULES = {
 
 
 @pytest.mark.parametrize(("rule", "code"), INVALID_RULES.values(), ids=INVALID_RULES)
+@minio_differs("kms:KeyNotFound", OWN_CODE, cases="unknown key")
+@minio_differs(
+    "MalformedXML",
+    "MinIO ignores unknown elements, and calls a misplaced key malformed.",
+    cases="unknown element|key with",
+)
 def test_an_invalid_configuration_changes_nothing(main, new_name, rule, code):
     bucket = f"/{new_name()}"
     main.put(bucket)
@@ -229,6 +246,7 @@ def test_an_invalid_configuration_changes_nothing(main, new_name, rule, code):
     main.delete(bucket)
 
 
+@minio_differs(r"\[\] ==", "MinIO ignores BlockedEncryptionTypes, which is in AWS's API reference.")
 def test_a_bucket_can_block_customer_keys(main, empty_bucket):
     blocked = "<BlockedEncryptionTypes><EncryptionType>SSE-C</EncryptionType></BlockedEncryptionTypes>"
     assert set_default(main, empty_bucket, default("AES256", more=blocked)).status == 200
