@@ -21,7 +21,11 @@ POLICY = 'path "transit/decrypt/objstore" { capabilities = ["update"] }'
 @pytest.fixture(scope="module")
 def settings(tmp_path_factory):
     """Starts Vault, and yields the settings of a keymaster with a default secret and the secret `finance`."""
-    folder, ports, program = tmp_path_factory.mktemp("vault"), PortBlock(), tools.vault()
+    folder, ports, program = (
+        tmp_path_factory.mktemp("vault"),
+        PortBlock(),
+        tools.from_conda_forge("vault", "vault=1.21.4"),
+    )
     address, log = f"127.0.0.1:{ports.first}", folder / "log"
     environ = {"HOME": str(folder), "VAULT_ADDR": f"http://{address}", "VAULT_TOKEN": "root", "NO_PROXY": "*"}
     start = [
