@@ -60,6 +60,7 @@ def cluster(tmp_path_factory):
     for name, key, group in USERS.values():
         made.add_user(name, key, *([group] if group else []))
     configure(made)
+    made.configure_cluster("objstore", "unauthenticated_hosts", "127.0.0.1")
     with made:
         yield made
 

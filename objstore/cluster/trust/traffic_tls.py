@@ -8,7 +8,6 @@ decrypt recorded traffic. The ssl module supports pre-shared keys only from Pyth
 from __future__ import annotations
 
 import datetime
-import os
 import ssl
 from functools import lru_cache
 
@@ -17,6 +16,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.x509.oid import NameOID
 
+from objstore.runtime.host import kernel
 from objstore.wire.handshake import derived_secret
 
 _NAME = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "objstore cluster")])
@@ -38,7 +38,7 @@ def tls_context(cluster_key: bytes, *, is_server: bool) -> ssl.SSLContext:
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
     # The ssl module loads a private key only from a path. This file exists only in the memory of the process.
-    with open(os.memfd_create("objstore-tls"), "wb", buffering=0) as file:
+    with open(kernel.memfd_create("objstore-tls"), "wb", buffering=0) as file:
         file.write(certificate + private)
         context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
     return context

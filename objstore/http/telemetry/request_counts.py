@@ -33,7 +33,7 @@ requests between servers."""
 APIS = (SWIFT, S3, OTHER, CLUSTER)
 METHODS = (
     "GET", "HEAD", "PUT", "POST", "DELETE", "COPY", "OPTIONS",
-    "REPLICATE", "SSYNC", "UPDATE", "BATCH", "COLLECT", "PROMISE", "SPREAD", "TIMES", OTHER,
+    "REPLICATE", "SSYNC", "UPDATE", "BATCH", "COLLECT", "PROMISE", "PROBE", "SPREAD", "TIMES", OTHER,
 )  # fmt: skip
 """The values of the label method. Those from REPLICATE to TIMES occur only between servers."""
 STATUSES = (*map(str, KNOWN), OTHER)

@@ -46,4 +46,4 @@ def test_a_machine_that_does_not_answer_is_named_and_the_others_count(agents):
 
 
 def test_a_machine_without_requests_says_so(agents):
-    assert day_report(agents.first().directory) == {"spans": []}
+    assert day_report(agents.first().directory) == {"spans": [], "minutes": []}

@@ -37,7 +37,7 @@ def test_all_servers_of_the_rings_and_the_proxy_with_the_token(directory):
     token = metrics_token(load_cluster(directory / "etc").secrets)
     secret = f"    authorization: {{credentials: {token}}}"
     assert found["objstore-proxy"] == (["127.0.0.1:18080"], ["    scheme: http", secret])
-    assert not any(rest for name, (_, rest) in found.items() if name != "objstore-proxy")
+    assert all(rest == [secret] for name, (_, rest) in found.items() if name != "objstore-proxy")
 
 
 def test_a_machine_without_a_cluster_directory_and_proxies_elsewhere(directory):
