@@ -84,6 +84,38 @@ def test_drives_and_logs_hold_no_plaintext_and_no_customer_key(cluster, s3):
     assert stat.S_IMODE((cluster.directory.etc / "keymaster.conf").stat().st_mode) == 0o600
 
 
+def test_replaced_and_archived_metadata_stays_encrypted(cluster, s3):
+    note = {"X-Object-Meta-Note": SECRET.decode()}
+    for bucket in ("/versioned", "/later"):
+        s3.put(bucket)
+    s3.put("/versioned?versioning", VERSIONING)
+    for bucket in ("/bucket", "/versioned"):
+        for mode in ("sse-s3", "sse-kms", "sse-c"):
+            s3.put(f"{bucket}/{mode}", SECRET, MODES[mode])
+            assert cluster.request("POST", f"{bucket}/{mode}", headers=note)[0] == 202
+            read = s3.get(f"{bucket}/{mode}", to_read(MODES[mode]))
+            assert (read.body, read.headers["x-amz-meta-note"]) == (SECRET, SECRET.decode())
+    s3.put("/bucket/plain", b"body")
+    assert cluster.request("POST", "/bucket/plain", headers={"X-Object-Meta-Note": CONTROL.decode()})[0] == 202
+    assert cluster.request("POST", "/bucket/missing", headers=note)[0] == 404
+
+    # This object is older than its bucket's default, so only its metadata is encrypted when it becomes a version.
+    s3.put("/later/k", b"old")
+    set_default(s3, "/later", default("AES256"))
+    assert cluster.request("POST", "/later/k", headers=note)[0] == 202
+    s3.put("/later/encrypted", SECRET)
+    s3.put("/later?versioning", VERSIONING)
+    assert s3.put("/later/encrypted", b"new").status == 200
+    assert s3.get("/later/encrypted", versionId="null").body == SECRET
+    assert s3.put("/later/k", b"new").status == 200
+    read = s3.get("/later/k", versionId="null")
+    assert (read.body, read.headers["x-amz-meta-note"], SSE in read.headers) == (b"old", SECRET.decode(), False)
+
+    cluster.stop()
+    stored = stored_bytes(cluster)
+    assert CONTROL in stored and SECRET not in stored and b"sealed" not in stored.lower()
+
+
 def test_the_swift_api_cannot_read_the_body_of_an_sse_c_object(cluster, s3):
     s3.put("/bucket/single", SECRET, OURS)
     upload = Upload(s3, "/bucket/parts", OURS)

@@ -55,6 +55,7 @@ from objstore.middleware.encryption.encrypt import encrypt_body, encrypted_metad
 from objstore.middleware.encryption.headers import BODY_META, SYSMETA_PREFIX, TRANSIENT_PREFIX, USER_META
 from objstore.middleware.encryption.keyring import Keyring
 from objstore.middleware.encryption.listing import MARK, RowDecrypter
+from objstore.middleware.encryption.metadata import SEALED_METADATA, SEALED_METADATA_KEY, encryption_of_posted
 from objstore.middleware.encryption.selection import check_available, requested_encryption
 from objstore.middleware.listing_rows import rewrite_listing
 
@@ -105,10 +106,13 @@ class Encryption:
             return self._container(environ, start_response, keyring, path)
         if method in ("GET", "HEAD"):
             return self._read(environ, start_response, keyring, path)
-        requested = requested_encryption(environ, path) if method in ("PUT", "POST") else None
+        requested = self._requested(environ, path) if method in ("PUT", "POST") else None
+        has_sealed_metadata = environ.pop(SEALED_METADATA_KEY, None) is not None
         try:
             if requested is not None or (self._encrypts_all and method in ("PUT", "POST")):
                 inner, start_response = self._encrypting(environ, start_response, keyring, path, requested)
+            elif has_sealed_metadata:
+                inner = encrypted_metadata(environ, keyring.for_writing(path, None), self._limits)
             elif is_conditional(environ):
                 inner = with_macs(environ, list(keyring.object_keys(path)))
             else:
@@ -141,6 +145,13 @@ class Encryption:
         return self._app(environ, start_response)
 
     # Writing
+
+    def _requested(self, environ: Environ, path: ClientPath) -> ObjectEncryption | None:
+        """Returns the encryption that a PUT or POST needs because of its request, its bucket or its object."""
+        requested = requested_encryption(environ, path)
+        if requested is None and environ["REQUEST_METHOD"] == "POST" and self._encrypts and not self._encrypts_all:
+            return encryption_of_posted(self._app, environ, path)
+        return requested
 
     def _check_enabled(self, environ: Environ) -> None:
         """Raises EncryptionRefused if encryption is disabled. A version of an encrypted object stays encrypted."""
@@ -232,6 +243,8 @@ class Encryption:
             return decrypted.header_list, response.body
         if is_exact_copy and (sealed := decrypted.sealed) is not None:
             return [*decrypted.header_list, (SEALED_BODY, sealed.dump())], response.body
+        if is_exact_copy and BODY_META.lower() not in response.headers:
+            return [*decrypted.header_list, (SEALED_METADATA, "true")], decrypted.body()
         return decrypted.header_list, decrypted.body(customer)
 
 
