@@ -16,6 +16,7 @@ from objstore.core.encryption import (
     default_encryption,
 )
 from objstore.core.names import ClientPath
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, InfoService
 from objstore.middleware.encryption.keyring import Keyring
@@ -36,7 +37,11 @@ def requested_encryption(environ: Environ, path: ClientPath) -> ObjectEncryption
     container = visible_container(path.container)
     sysmeta = infos.container(environ, path.account, container).sysmeta
     if BUCKET_SYSMETA not in sysmeta and container.endswith(_SEGMENTS) and container != _SEGMENTS:
-        sysmeta = infos.container(environ, path.account, container.removesuffix(_SEGMENTS)).sysmeta
+        bucket = infos.container(environ, path.account, container.removesuffix(_SEGMENTS))
+        if bucket.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            # The bucket may have a default, and the write can succeed without the bucket's servers.
+            return ObjectEncryption(SSE_S3)
+        sysmeta = bucket.sysmeta
     return default_encryption(sysmeta) if sysmeta else None
 
 
