@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from objstore.cli.cluster.credentials import all_users, main_user, pairs_of
-from objstore.cli.cluster.initial_buckets import InitialBucket
+from objstore.cli.cluster.options.initial_buckets import InitialBucket
 from objstore.cli.endpoint import endpoint
 from objstore.cli.s3_settings import s3_settings
 from objstore.cluster.directory import ClusterDirectory

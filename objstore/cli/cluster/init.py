@@ -7,8 +7,8 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from objstore.cli.cluster import owner_key, tls_options
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
+from objstore.cli.cluster.options import owner_key, tls_options
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup import console_file, first_node, linked_drives

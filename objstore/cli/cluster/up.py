@@ -13,10 +13,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.admin.node_removal import mark_earlier_removals
-from objstore.cli.cluster import init, initial_buckets, log_options, owner_key, peers, tls_options, traffic
+from objstore.cli.cluster import init, traffic
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
-from objstore.cli.cluster.initial_buckets import BucketCreation, InitialBucket
+from objstore.cli.cluster.options import initial_buckets, log_options, owner_key, peers, tls_options
+from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory

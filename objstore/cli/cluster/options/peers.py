@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from objstore.cli.cluster import init, owner_key
+from objstore.cli.cluster import init
+from objstore.cli.cluster.options import owner_key
 from objstore.cli.environment import secret
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import DEVICE, ClusterDirectory
