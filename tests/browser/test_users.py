@@ -26,6 +26,7 @@ def status(cluster):
     )[0]
 
 
+@pytest.mark.long
 def test_a_user_is_made_gets_another_key_and_is_deleted(operator, cluster, shown, status):
     name = f"a-{operator.number}:<b>bob</b>"
     operator.follows("Users")

@@ -1,5 +1,7 @@
 """s3cmd and boto3 set, read and delete lifecycle rules."""
 
+import pytest
+
 from tests.clients import s3
 from tests.clients.drivers import Command
 from tests.clients.tools import python_with
@@ -15,6 +17,7 @@ print(s3.put_object(Bucket="expiring", Key="k", Body=b"x", Tagging="k=v")["Expir
 """
 
 
+@pytest.mark.long
 def test_each_client_reads_the_rules_of_the_other(cluster, tmp_path):
     client = s3.S3cmd(cluster, tmp_path)
     client.make_bucket("expiring")

@@ -100,6 +100,7 @@ def test_drive_add_refuses_a_drive_that_is_in_use_or_foreign(cluster, foreign_dr
         assert code == 1 and reason in error
 
 
+@pytest.mark.long
 def test_folders_beside_the_drives_are_left_alone(tmp_path, foreign_drive):
     with Machines(tmp_path) as machines:
         folder = tmp_path / "m1" / "drives"
@@ -137,6 +138,7 @@ def running_nodes(cluster):
     return {row["node"] for row in cluster.status()["processes"]} - {"-"}
 
 
+@pytest.mark.long
 def test_a_removed_node_is_neither_reported_nor_started_until_it_gets_a_drive(tmp_path):
     cluster = Cluster(tmp_path / "c", nodes=3, replicas=2)
     root = cluster.directory.root

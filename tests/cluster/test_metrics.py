@@ -109,6 +109,7 @@ def test_strangers_learn_nothing_from_this_machine_either(cluster):
     assert answer.status == 401 and b"objstore_" not in answer.body
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["object", "container", "account"])
 def test_a_storage_server_tells_of_its_node_and_its_daemons(cluster, kind):
     (address,) = {process.ports for process in cluster.processes() if process.role == kind}

@@ -137,6 +137,7 @@ def test_a_node_that_was_away_catches_up_with_every_kind_of_change(cluster):
     assert cluster.request("HEAD", f"/c/{posted}")[1]["x-object-meta-a"] == "posted"
 
 
+@pytest.mark.long
 @pytest.mark.long_except("rsync")
 def test_what_was_written_to_a_handoff_goes_home(cluster):
     disks = Disks(cluster)
@@ -150,6 +151,7 @@ def test_what_was_written_to_a_handoff_goes_home(cluster):
     assert all(disks.body(node, name) == b"lent" for name in names for node in disks.primaries(name))
 
 
+@pytest.mark.long
 @pytest.mark.long_except("ssync")
 def test_a_stale_handoff_does_not_bring_back_what_was_deleted(cluster):
     disks = Disks(cluster)

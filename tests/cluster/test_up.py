@@ -195,6 +195,7 @@ def hang_drive(cluster, node):
     os.mkfifo(label)
 
 
+@pytest.mark.long
 def test_a_hung_drive_does_not_prevent_the_start(cluster):
     hang_drive(cluster.init(), "n1")
     cluster.start("--no-daemons")

@@ -91,6 +91,10 @@ def relay_results(tmp_path_factory):
     cluster.configure("app:proxy-server", "allow_account_management", "true")
     cluster.configure("filter:tempauth", "user_wire_admin", "key .reseller_admin")
     cluster.configure_cluster("objstore", "cluster_traffic", "open")  # The taps compare every request with Swift's.
+    # The recorded proxy has no encryption, which adds to a request's conditions.
+    names = cluster.setting("pipeline:main", "pipeline").split()
+    plain = [name for name in names if name not in ("keymaster", "encryption")]
+    cluster.configure("pipeline:main", "pipeline", " ".join(plain))
     cluster.wait_for_slow_nodes()  # The recording knows no handoffs.
     for ring in sorted(cluster.directory.etc.glob("*.ring.gz")):
         put_taps_into(ring, taps)

@@ -63,6 +63,7 @@ def test_a_name_that_never_existed_is_an_ordinary_error():
     assert not hasattr(importlib.import_module(next(iter(NAMES))), "never_existed")
 
 
+@pytest.mark.long
 @pytest.mark.long_except("proxy_server", "ring_builder")
 @pytest.mark.parametrize("module", ["object_auditor", "proxy_server", "ring_builder", "get_nodes"])
 def test_an_old_command_module_runs_as_a_program_and_from_a_console_script(module):

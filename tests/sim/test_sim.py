@@ -150,7 +150,7 @@ def test_a_seed_asks_the_same_with_other_faults():
     assert asked[0] == asked[1] != []
 
 
-@pytest.mark.long_except("killed,clocks", "in-turns")
+@pytest.mark.long_except("killed,clocks")
 @pytest.mark.parametrize("faults", READS)
 def test_no_read_misses_an_acknowledged_write_in_one_run(faults):
     told = passes("--mix", "reads", "--seeds", "1..1", "--faults", faults)
@@ -209,6 +209,7 @@ def test_failed_requests_are_noticed_when_a_change_lowers_fault_tolerance(mutati
     assert found.returncode == 1 and "a request that failed" in found.stdout, found.stdout[-3_000:]
 
 
+@pytest.mark.long
 def test_what_clients_heard_gives_away_that_the_oldest_wins():
     found = simulate("--mix", "reads", "--seed", "1", "--faults", "none", "--mutation", "oldest wins")
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout

@@ -21,7 +21,8 @@ def raw_node(port, number=1, device="sdb1"):
 def raw_peer(pieces, number=1):
     """Yields a node and the bytes that it has received.
 
-    The node responds to each request with `pieces`, one send each, and closes the connection at None.
+    The node responds to each request with `pieces`, one send each, and closes the connection at None. A number among them
+    is a pause in seconds.
     """
     heard = bytearray()
     tasks = []
@@ -52,6 +53,9 @@ def _serve(connection, pieces, heard):
                 continue
             request = b""
             for piece in pieces:
+                if isinstance(piece, float):
+                    green.sleep(piece)
+                    continue
                 if piece is None or not _said(connection, piece):
                     return
                 green.sleep(0)

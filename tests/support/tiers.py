@@ -1,7 +1,7 @@
 """Markers that keep some cases of a parametrized test in the default tier, and mark the others `long`.
 
 @pytest.mark.long_except("rsync")    the cases with these ids run by default
-@pytest.mark.sampled                 the first case and about one in four of the others run by default
+@pytest.mark.sampled                 the first case and about one in eight of the others run by default
 
 A sample depends only on the ids, so every run has the same one.
 """
@@ -11,7 +11,7 @@ from collections import defaultdict
 
 import pytest
 
-SAMPLE_ONE_IN = 4
+SAMPLE_ONE_IN = 8
 
 
 def is_default(config):

@@ -28,6 +28,9 @@ OPTIONAL = {
 NO_MEANING = frozenset({"healthcheck", "proxy_logging", "memcache", "ratelimit", "tempauth"})
 """Filters of the default pipeline that interpret only what every request contains."""
 
+OF_S3 = frozenset({"keymaster", "encryption"})
+"""Filters that only an S3 request can ask for. tests/cluster/test_encryption.py checks a proxy without them."""
+
 
 @pytest.fixture(scope="module")
 def ini(tmp_path_factory):
@@ -62,5 +65,5 @@ def test_a_filter_that_must_be_there_is_put_back(ini, filter_):
 
 
 def test_every_filter_of_the_default_pipeline_is_in_one_of_the_tables(ini):
-    known = {*OPTIONAL, *NO_MEANING, *MANDATORY}
+    known = {*OPTIONAL, *NO_MEANING, *MANDATORY, *OF_S3}
     assert set(map(canonical, pipeline(ini)[:-1])) <= known

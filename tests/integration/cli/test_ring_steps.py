@@ -75,6 +75,7 @@ def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(node
     assert load(nodes.all[2].etc / "object.ring.gz").rows == load(nodes.all[0].etc / "object.ring.gz").rows
 
 
+@pytest.mark.long
 def test_a_look_that_hangs_at_a_disk_is_no_evidence_and_holds_up_nobody(nodes, monkeypatch):
     second = nodes.all[1].agent
     nodes.settle(1, 2, 3)

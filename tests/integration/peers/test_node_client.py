@@ -87,7 +87,7 @@ def test_who_says_nothing_costs_one_deadline_and_not_one_for_each(peers):
 
 def test_a_body_that_drips_ends_at_its_deadline(peers):
     """Each byte comes in time, the whole never does."""
-    node, _ = peers(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n", *[b"x"] * 1_000_000)
+    node, _ = peers(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n", *[b"x", 0.01] * 100_000)
     answer = NodeClient("tester", Timeouts(20.0, 0.05)).request(node, "GET", "/7")
     assert isinstance(answer, NodeFailure) and answer.is_timeout
 

@@ -28,6 +28,7 @@ REQUESTS = [
     ("POST", "", {"HTTP_X_CONTAINER_RFC_COMPLIANT_ETAGS": "true"}, ["etag_quoter"]),
     ("POST", "", {"HTTP_X_ACCOUNT_RFC_COMPLIANT_ETAGS": "true"}, ["etag_quoter"]),
     ("POST", "", {"HTTP_X_ACCOUNT_ACCESS_CONTROL": "{}"}, ["tempauth", "ldapauth"]),
+    ("PUT", "", {"HTTP_X_OBJECT_SYSMETA_OBJSTORE_ENCRYPTION": "AES256"}, ["encryption"]),
 ]
 
 
