@@ -21,8 +21,8 @@ def raw_node(port, number=1, device="sdb1"):
 def raw_peer(pieces, number=1):
     """Yields a node and the bytes that it has received.
 
-    The node responds to each request with `pieces`, one send each, and closes the connection at None. A number among them
-    is a pause in seconds.
+    The node responds to each request with `pieces`, one send each, and closes the connection at None. A number among
+    them is a pause in seconds.
     """
     heard = bytearray()
     tasks = []
