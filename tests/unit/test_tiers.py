@@ -32,6 +32,6 @@ def test_a_name_that_matches_no_case_is_an_error(tmp_path):
     assert "cases that do not exist: ['100']" in collected(tmp_path, "long_except('3', '100')")[1].stderr
 
 
-def test_a_sample_has_the_first_case_and_about_a_quarter_of_the_others(tmp_path):
+def test_a_sample_has_the_first_case_and_about_an_eighth_of_the_others(tmp_path):
     default, _ = collected(tmp_path, "sampled", "-m", "not long")
-    assert default[0] == 0 and 15 <= len(default) <= 35
+    assert default[0] == 0 and 7 <= len(default) <= 19
