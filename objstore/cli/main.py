@@ -7,11 +7,13 @@ cannot be used; 130 interrupted by Ctrl-C.
 from __future__ import annotations
 
 import argparse
+import gc
 import importlib
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from types import ModuleType
 from typing import TextIO
 
 from objstore.cli.environment import parse_with_variables
@@ -74,12 +76,13 @@ def main(
 ) -> int:
     """Runs one subcommand and returns the exit code."""
     terminal = Terminal(stdout or sys.stdout, stderr or sys.stderr, os.environ if environ is None else environ)
+    load = _import_permanently if argv is None else importlib.import_module
     argv = list(sys.argv[1:] if argv is None else argv)
     if not argv or argv[0] not in COMMANDS:
         return _usage(argv, terminal)
     if " ".join(argv[:2]) in _SUBCOMMANDS:
         argv[:2] = [" ".join(argv[:2])]
-    command = importlib.import_module(_module_of(argv[0]))
+    command = load(_module_of(argv[0]))
     parser = argparse.ArgumentParser(
         prog=f"objstore {argv[0]}",
         description=(COMMANDS | _SUBCOMMANDS)[argv[0]],
@@ -112,6 +115,16 @@ def run_command(run: Callable[[], int], terminal: Terminal) -> int:
     except BrokenPipeError:
         stop_writing()
         return OK
+
+
+def _import_permanently(name: str) -> ModuleType:
+    """Imports the only command of this process. Its modules live until the end, so the garbage collector skips them."""
+    gc.disable()
+    try:
+        return importlib.import_module(name)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _module_of(command: str) -> str:
