@@ -23,6 +23,7 @@ services:
     tmpfs: [/tmp]
     cap_drop: [ALL]
     restart: unless-stopped
+    stop_grace_period: 30s
 
 volumes:
   data:

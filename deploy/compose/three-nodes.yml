@@ -17,6 +17,7 @@ x-node: &node
   tmpfs: [/tmp]
   cap_drop: [ALL]
   restart: unless-stopped
+  stop_grace_period: 30s
 
 services:
   node1:
