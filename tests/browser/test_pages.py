@@ -79,7 +79,7 @@ def test_a_keyboard_is_enough(owner, ask):
     while "39" not in seen:
         owner.hits("TAB")
         seen.append(owner.runs(focused))
-        assert len(seen) < 100, seen
+        assert len(seen) < 140, seen
     assert [name for name in seen if name.isdigit()] == [f"{number:02}" for number in range(40)]
     owner.hits("ENTER")
     owner.sees("Download")

@@ -17,7 +17,7 @@ def cluster(tmp_path_factory):
 
 def partitions(page, drive):
     """How many a drive has, as the page says; None: it has no such drive."""
-    found = re.search(rf"^{drive}$\s+^([0-9]+) partitions?, ", page, re.MULTILINE)
+    found = re.search(rf"^{drive}\b(?:.*\n){{1,6}}?\d+ partitions? assigned, (\d+) with data", page, re.MULTILINE)
     return found and int(found[1])
 
 
