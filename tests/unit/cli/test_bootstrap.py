@@ -77,6 +77,21 @@ def test_what_is_missing_is_said_with_exit_code_78(checkout, python3, said):
     assert said in result.stderr.splitlines()[-1]
 
 
+@pytest.mark.parametrize(
+    ("system_python", "creator"),
+    [("", "tools/python3"), ("missing", "tools/python3"), ("no-venv", "tools/python3"), ("complete", "complete")],
+)
+def test_an_unoptimized_python_gives_way_to_a_complete_one_of_the_system(checkout, system_python, creator):
+    """The script asks python3 for the path of the system's build. An optimized python3 prints none."""
+    create = f'case $2 in venv) echo "$0" > {checkout.root}/creator; exit 1;; esac'
+    printed = checkout.root / system_python if system_python else ""
+    checkout.python3(f"case $2 in *sysconfig*) echo {printed};; esac\n{create}")
+    checkout.script(checkout.root / "complete", create)
+    checkout.script(checkout.root / "no-venv", "exit 1")
+    checkout.run("status")
+    assert (checkout.root / "creator").read_text() == f"{checkout.root / creator}\n"
+
+
 def test_an_installed_checkout_runs_at_once_from_anywhere(checkout, tmp_path):
     checkout.has_venv()
     checkout.run("status")
