@@ -16,7 +16,10 @@ assert NAMES, "no directories found: the test would check nothing"
 @pytest.mark.parametrize("name", NAMES)
 def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
     recorded = directories.recorded(name)
-    with Cluster(directories.unpack(name, tmp_path)) as cluster:
+    cluster = Cluster(directories.unpack(name, tmp_path))
+    # An outdated container replica can be the last to report to the account. Only a repeated report corrects that.
+    cluster.configure("container-updater", "tell_again_after", 1, kind="container")
+    with cluster:
         deadline = time.monotonic() + PATIENCE_S
         # Daemons first have to finish what the earlier release had left undone.
         while (unlike := answers.unlike(cluster, recorded)) and time.monotonic() < deadline:
