@@ -55,6 +55,13 @@ def pytest_collection_finish():
     gc.freeze()
 
 
+@pytest.fixture
+def idle_time():
+    """Makes timeouts count only idle time, for tests whose peers are green threads of this process."""
+    with idle_clock.running():
+        yield
+
+
 @pytest.fixture(scope="session")
 def rsync_program():
     """Returns the path of rsync."""

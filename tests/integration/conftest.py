@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.support import idle_clock
 from tests.support.capabilities import restore_capabilities  # noqa: F401
 from tests.support.inline_drives import inline_drives  # noqa: F401
 from tests.support.storage_nodes import StorageNodes
@@ -13,10 +12,3 @@ def nodes(tmp_path_factory):
     """Storage servers for a whole module. A test that stops or damages some makes its own."""
     with StorageNodes(tmp_path_factory.mktemp("nodes")) as running:
         yield running
-
-
-@pytest.fixture
-def idle_time():
-    """Makes timeouts count only idle time, for tests whose peers are green threads of this process."""
-    with idle_clock.running():
-        yield
