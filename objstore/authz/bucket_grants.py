@@ -23,6 +23,7 @@ _READS = frozenset(
         "s3:GetBucketLocation", "s3:GetBucketVersioning", "s3:GetObject", "s3:GetObjectAttributes",
         "s3:GetObjectTagging", "s3:GetObjectVersion", "s3:GetObjectVersionAttributes", "s3:GetObjectVersionTagging",
         "s3:ListBucket", "s3:ListBucketMultipartUploads", "s3:ListBucketVersions",
+        "s3:GetBucketObjectLockConfiguration", "s3:GetObjectLegalHold", "s3:GetObjectRetention",
     }
 )  # fmt: skip
 _WRITES = frozenset(

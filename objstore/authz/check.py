@@ -11,7 +11,7 @@ from objstore.authz import evaluation as bucket_rules
 from objstore.authz.access_keys import CredentialSession
 from objstore.authz.bucket_access import BucketAccess, bucket_access
 from objstore.authz.operation import S3Request
-from objstore.authz.policy.actions import SWIFT_ACL_ACTIONS
+from objstore.authz.policy.actions import LOCK_ACTIONS, SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container
 from objstore.authz.swift_acl import ContainerAcl, parse
 from objstore.core.errors import InvalidName
@@ -95,6 +95,8 @@ def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAcce
     if access is None:
         s3_request: S3Request | None = environ.get(S3_REQUEST)
         # An S3 request can have an action that Swift ACLs do not cover, such as reading the policy.
+        if s3_request is not None and s3_request.further and any(p.action in LOCK_ACTIONS for p in s3_request.further):
+            return _NO_SETTINGS
         return None if s3_request is None or s3_request.action in SWIFT_ACL_ACTIONS else _NO_SETTINGS
     return access
 

@@ -10,9 +10,9 @@ all, so they also bind owners, filters and daemons. A feature that protects obje
     expirer                                 the proxy; it does not batch the objects of a guarded container
     account reaper                          the reaper (account/passes/reap.py), because the account is already gone
 
-Object servers do not run the check. A replica that has missed the object or its protection would accept a tombstone,
-and replication would spread that to the replicas that refused it. The decision is therefore made once, on the version
-that a quorum has, before any server gets the write.
+Object servers do not run the check, although they back it up (wire/object_lock.py). A replica that has missed the
+object or its protection would accept a tombstone, and replication would spread that to the replicas that refused it.
+The decision is therefore made once, on the version that a quorum has, before any server gets the write.
 
 Removing one copy of an object, as replicators and auditors do, is not a removal in this sense. See
 doc/decisions/0029-removal-check.md.
@@ -22,16 +22,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol
 
-from objstore.core.errors import DomainError
+from objstore.authz.object_lock import BYPASSES, ROLLS_BACK
+from objstore.core.errors import ClocksUnavailable, DomainError
 from objstore.core.info import ContainerInfo
+from objstore.core.object_lock import LOCK, Now, lock_of
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import INFO, Environ, InfoService, client_path_of
 from objstore.http.wsgi.response import Response, page, response_for_error
 
 REMOVAL_HEADER = "x-objstore-removal"
 """The response header that distinguishes a refused removal from a lack of permission. Its value is `refused`."""
+_POLICY_KEY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
+
+
+def _no_time() -> float:
+    raise ClocksUnavailable("The time of the object's replicas is unknown.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +52,7 @@ class ObjectRemoval:
     headers: The object's stored headers by lower-case name, including system metadata.
     is_replacement: Whether a PUT replaces the object.
     environ: The request, or None for the account reaper.
+    now: Queries the time that a majority of the object's replicas has reached. Raises ClocksUnavailable.
     """
 
     names: tuple[str, str, str]
@@ -52,6 +61,7 @@ class ObjectRemoval:
     headers: Mapping[str, str]
     is_replacement: bool = False
     environ: Environ | None = None
+    now: Now = _no_time
 
 
 class RemovalRule(Protocol):
@@ -61,21 +71,47 @@ class RemovalRule(Protocol):
         """Returns whether the rule may protect objects of this container. Other containers pay nothing for it."""
 
     def objection(self, removal: ObjectRemoval) -> str | None:
-        """Returns a message for the client if the object must be kept, or else None."""
+        """Returns a message for the client if the object must be kept, or else None. Raises ClocksUnavailable."""
 
 
 class RemovalRefused(DomainError):
     """A rule protects the object. The error's message is the rule's objection."""
 
 
-RULES: list[RemovalRule] = []
-"""The rules, which are the same in every process of a cluster. No feature has one yet."""
+class RemovalUndecided(RemovalRefused):
+    """A rule may protect the object, and too few servers have responded to decide that."""
+
+
+class ObjectLockRule:
+    """Keeps the versions that have a legal hold or a retention (core/object_lock.py)."""
+
+    def guards(self, account: str, container: str, info: ContainerInfo) -> bool:
+        return info.holds_locks
+
+    def objection(self, removal: ObjectRemoval) -> str | None:
+        environ = removal.environ or {}
+        if ROLLS_BACK in environ or _has_been_moved(removal):
+            return None
+        return lock_of(removal.headers).objection(removal.now, bypasses=BYPASSES in environ)
+
+
+def _has_been_moved(removal: ObjectRemoval) -> bool:
+    """Returns whether the object is in the wrong storage policy, and the right one has it with the same lock."""
+    if removal.environ is None or removal.policy_index == removal.container.policy_index:
+        return False
+    infos: InfoService = removal.environ[INFO]
+    moved = infos.stored_object({**removal.environ, _POLICY_KEY: ""}, *removal.names)
+    return is_success(moved.status) and all(
+        moved.headers.get(key) == removal.headers.get(key) for key in ("etag", LOCK)
+    )
+
+
+RULES: list[RemovalRule] = [ObjectLockRule()]
+"""The rules, which are the same in every process of a cluster."""
 
 
 def is_guarded(account: str, container: str, info: ContainerInfo) -> bool:
     """Returns whether removals in a container must be checked, or may have to be because its info is unavailable."""
-    if not RULES:
-        return False
     return is_unavailable(info) or any(rule.guards(account, container, info) for rule in RULES)
 
 
@@ -87,16 +123,23 @@ def is_unavailable(info: ContainerInfo) -> bool:
 def check_removal(removal: ObjectRemoval) -> RemovalRefused | None:
     """Returns the first objection of a rule, or None if the object may be removed."""
     for rule in RULES:
-        if rule.guards(*removal.names[:2], removal.container) and (objection := rule.objection(removal)) is not None:
-            return RemovalRefused(objection)
+        if rule.guards(*removal.names[:2], removal.container):
+            try:
+                objection = rule.objection(removal)
+            except ClocksUnavailable as error:
+                return RemovalUndecided(str(error))
+            if objection is not None:
+                return RemovalRefused(objection)
     return None
 
 
 def removal_refusal(removal: ObjectRemoval) -> Response | None:
-    """Returns a 403 if check_removal() refuses the removal, or else None."""
+    """Returns a 403 if check_removal() refuses the removal, a 503 if it cannot decide, or else None."""
     error = check_removal(removal)
     if error is None:
         return None
+    if isinstance(error, RemovalUndecided):
+        return response_for_error(HTTPStatus.SERVICE_UNAVAILABLE, error)
     response = response_for_error(HTTPStatus.FORBIDDEN, error)
     response.headers[REMOVAL_HEADER] = "refused"
     return response
@@ -107,7 +150,7 @@ def expected_refusal(write: Environ) -> Response | None:
 
     A filter calls it before steps that would be wrong if the object stayed. The proxy still checks the write itself.
     """
-    path = client_path_of(write) if RULES and write["REQUEST_METHOD"] in ("PUT", "DELETE") else None
+    path = client_path_of(write) if write["REQUEST_METHOD"] in ("PUT", "DELETE") else None
     if path is None or not (path.account and path.container and path.obj):
         return None
     infos: InfoService = write[INFO]
@@ -121,4 +164,5 @@ def expected_refusal(write: Environ) -> Response | None:
     if not is_success(stored.status):
         return None if stored.status == HTTPStatus.NOT_FOUND else page(HTTPStatus.SERVICE_UNAVAILABLE)
     is_replacement = write["REQUEST_METHOD"] == "PUT"
-    return removal_refusal(ObjectRemoval(names, info, info.policy_index, stored.headers, is_replacement, write))
+    now = partial(infos.replica_time, write, *names)
+    return removal_refusal(ObjectRemoval(names, info, info.policy_index, stored.headers, is_replacement, write, now))

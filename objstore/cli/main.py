@@ -47,12 +47,13 @@ COMMANDS = {
     "versions": "list the versions of an object, or restore one",
     "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
+    "lock": "show or change the retention and the legal hold of an object",
     "temp-url": "create a signed URL that allows reading or writing an object until it expires",
     "access": "show a user's permissions on a container or an object, and the rule behind each",
     "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OBJECT_COMMANDS = frozenset(
-    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"}
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
 )
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""

@@ -139,3 +139,7 @@ class Corrupt(DomainError):
         super().__init__(f"{path}: {reason}")
         self.path = path
         self.reason = reason
+
+
+class ClocksUnavailable(DomainError):
+    """Too few servers have reported their time to decide whether a deadline has passed."""

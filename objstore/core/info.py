@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from objstore.core.http.headers import is_true
+from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 
 SHARDED_STATES = ("sharding", "sharded")
 _EMPTY: Mapping[str, str] = {}
@@ -78,9 +79,19 @@ class ContainerInfo:
         return bool(self.sysmeta.get("versions-location") or self.versions)
 
     @property
+    def has_object_lock(self) -> bool:
+        """Whether this is a bucket with object lock."""
+        return BUCKET_LOCK in self.sysmeta
+
+    @property
+    def holds_locks(self) -> bool:
+        """Whether this is the versions container of a bucket with object lock."""
+        return VERSIONS_LOCKED in self.sysmeta
+
+    @property
     def keeps_versions(self) -> bool:
         """Whether an object that a PUT replaces is kept, in this container or in another one."""
-        return self.has_legacy_versions or is_true(self.sysmeta.get("versions-enabled"))
+        return self.has_legacy_versions or self.has_object_lock or is_true(self.sysmeta.get("versions-enabled"))
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,10 +7,12 @@ node checks it. Every response has a Date header in whole seconds. Servers that 
 from __future__ import annotations
 
 import calendar
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from email.utils import parsedate
 from statistics import median
 
+from objstore.consistency.quorum import majority
+from objstore.core.errors import ClocksUnavailable
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.ring.model import ReplicaLocation
 
@@ -33,14 +35,36 @@ def seconds_ahead(client: NodeClient, nodes: Iterable[ReplicaLocation], now_s: C
     leads = [
         now - remote_s
         for response in responses
-        if isinstance(response, Reply) and (remote_s := _date_s(response)) is not None
+        if isinstance(response, Reply) and (remote_s := _date_s(response.headers)) is not None
     ]
     lead = median(leads) if leads else 0.0
     return lead if lead > TOLERANCE_S else 0.0
 
 
-def _date_s(response: Reply) -> float | None:
-    parsed = parsedate(response.headers.get("date", ""))
+def agreed_time(primaries: Sequence[ReplicaLocation], responses: Mapping[int, Mapping[str, str]]) -> float:
+    """Returns the latest time that a majority of the primaries, and a majority of their machines, have reached.
+
+    One machine's clock therefore cannot advance the result, unless that machine has all replicas.
+
+    responses: The headers of the primaries that have responded, by drive ID.
+
+    Raises ClocksUnavailable.
+    """
+    dates = [(node.address[0], _date_s(responses.get(node.id, {}))) for node in primaries]
+    known = sorted(((date_s, host) for host, date_s in dates if date_s is not None), reverse=True)
+    machine_count, machines = len({host for host, _ in dates}), set()
+    for count, (date_s, host) in enumerate(known, 1):
+        machines.add(host)
+        if count >= majority(len(primaries)) and len(machines) >= majority(machine_count):
+            return date_s
+    raise ClocksUnavailable(
+        f"Only {len(known)} of {len(primaries)} replicas, on {len(machines)} of {machine_count} machines, have "
+        "reported their time, so the end of the retention cannot be confirmed. Try again."
+    )
+
+
+def _date_s(headers: Mapping[str, str]) -> float | None:
+    parsed = parsedate(headers.get("date", ""))
     try:
         return None if parsed is None else float(calendar.timegm(parsed))
     except (ValueError, OverflowError):

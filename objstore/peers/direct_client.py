@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from objstore.core.names import quoted
 from objstore.http.status import HTTPStatus
+from objstore.peers.clocks import agreed_time
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
@@ -88,6 +89,11 @@ class DirectClient:
         responses = self._client.request_all(nodes, "HEAD", quoted(f"/{partition}{path}"), headers)
         replies = [each for each in responses if isinstance(each, Reply)]
         return [each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND]
+
+    def time_of(self, primaries: Sequence[ReplicaLocation]) -> float:
+        """Returns the time that a majority of the primaries has reached. Raises ClocksUnavailable."""
+        responses = zip(primaries, self._client.request_all(primaries, "OPTIONS", "/0"), strict=True)
+        return agreed_time(primaries, {node.id: each.headers for node, each in responses if isinstance(each, Reply)})
 
     def delete(self, node: ReplicaLocation, partition: int, path: str, headers: Headers) -> int:
         """Returns the status of a DELETE, or NO_RESPONSE. `path` is /account/container[/object], as text."""

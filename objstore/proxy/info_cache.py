@@ -26,6 +26,7 @@ from objstore.core.names import text_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy import lock_servers as servers
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.object_policy import object_policy
@@ -147,6 +148,14 @@ class InfoCache:
         place = self._services.object_place(index, account, container, obj)
         read = read_stored(reader_of(self._services, place, uses_replication(environ)), place.path, index, environ)
         return ObjectInfo(read.status, read.headers)
+
+    def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
+        index = self.container(environ, account, container).policy_index
+        place = self._services.object_place(index, account, container, obj)
+        return servers.replica_time(self._services, place, uses_replication(environ))
+
+    def check_lock_support(self, policy_index: int | None) -> None:
+        servers.check_support(self._services, policy_index)
 
     @contextmanager
     def changing(self, account: str, container: str | None = None) -> Iterator[None]:

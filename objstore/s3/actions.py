@@ -6,17 +6,30 @@ operations of their own (authz/request_parser.py).
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 from urllib.parse import parse_qsl, unquote, unquote_plus
 
+from objstore.authz.object_lock import BYPASS_HEADER
 from objstore.authz.operation import GrantedBy, Permission, S3Request, Values, copy_source_value, tag_values
 from objstore.authz.policy.condition_keys import COPY_SOURCE
 from objstore.authz.policy.conditions import CONDITION_HEADERS
 from objstore.authz.s3_acl import OWNER_FULL_CONTROL
 from objstore.core.http.headers import environ_key
+from objstore.core.object_lock import ON
 from objstore.http.wsgi.environ import S3_REQUEST, Environ
 from objstore.s3.auth.authentication import VerifiedSignature
+from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.lock_documents import (
+    BUCKET_KEY,
+    HOLD_KEY,
+    LOCK_HEADER_KEYS,
+    MODE_KEY,
+    lock_of_request,
+    lock_values,
+)
 from objstore.s3.protocol.target import S3Target
 
 _BUCKET_ACTIONS = {
@@ -39,7 +52,7 @@ _BUCKET_ACTIONS = {
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "versioning": "PutBucketVersioning",
+        "versioning": "PutBucketVersioning", "object-lock": "PutBucketObjectLockConfiguration",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
@@ -50,12 +63,19 @@ _BUCKET_ACTIONS = {
 }  # fmt: skip
 _READS = {
     "": "GetObject", "acl": "GetObjectAcl", "attributes": "GetObjectAttributes", "tagging": "GetObjectTagging",
-    "uploadId": "ListMultipartUploadParts",
+    "uploadId": "ListMultipartUploadParts", "retention": "GetObjectRetention", "legal-hold": "GetObjectLegalHold",
 }  # fmt: skip
 _OBJECT_ACTIONS = {
     "GET": _READS,
     "HEAD": _READS,
-    "PUT": {"": "PutObject", "acl": "PutObjectAcl", "tagging": "PutObjectTagging", "uploadId": "PutObject"},
+    "PUT": {
+        "": "PutObject",
+        "acl": "PutObjectAcl",
+        "tagging": "PutObjectTagging",
+        "uploadId": "PutObject",
+        "retention": "PutObjectRetention",
+        "legal-hold": "PutObjectLegalHold",
+    },
     "POST": {"uploadId": "PutObject", "uploads": "PutObject"},
     "DELETE": {"": "DeleteObject", "tagging": "DeleteObjectTagging", "uploadId": "AbortMultipartUpload"},
 }
@@ -76,7 +96,9 @@ _PLAIN = {
 _HEADER_KEYS = {environ_key(name): f"s3:{name}" for name in CONDITION_HEADERS}
 """The condition key of a header, by its environ key."""
 _TAGGING = "HTTP_X_AMZ_TAGGING"
-_HEADERS = frozenset({*_HEADER_KEYS, _TAGGING, "HTTP_X_AMZ_TAGGING_DIRECTIVE"})
+_HEADERS = frozenset(
+    {*_HEADER_KEYS, _TAGGING, "HTTP_X_AMZ_TAGGING_DIRECTIVE", *LOCK_HEADER_KEYS, BUCKET_KEY, BYPASS_HEADER}
+)
 _SETS_ACL = frozenset(key for key in _HEADERS if key.startswith(("HTTP_X_AMZ_ACL", "HTTP_X_AMZ_GRANT_")))
 _PARAMETER_KEYS = {
     "prefix": "s3:prefix", "delimiter": "s3:delimiter", "max-keys": "s3:max-keys", "versionId": "s3:versionid",
@@ -120,7 +142,7 @@ def s3_request(
         headers,
         "" if signed is None else signed.version,
         signed is not None and signed.is_url,
-        {} if is_plain else _values(method, query, headers),
+        {} if is_plain else _values(method, query, headers) | _lock_values(action, headers),
     )
 
 
@@ -154,7 +176,14 @@ def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
         # AWS's example policies for uploads from other accounts require this ACL and allow only s3:PutObject.
         is_for_owner = acl == {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL}
         found.append(Permission("s3:PutObjectAcl", GrantedBy.DEFAULT if is_for_owner else GrantedBy.MAIN_GRANT))
+    if action == "s3:PutObject":
+        if headers.get(MODE_KEY):
+            found.append(Permission("s3:PutObjectRetention"))
+        if headers.get(HOLD_KEY) == ON:
+            found.append(Permission("s3:PutObjectLegalHold"))
     if action == "s3:CreateBucket":
+        if headers.get(BUCKET_KEY, "").lower() == "true":
+            found += [Permission("s3:PutBucketObjectLockConfiguration"), Permission("s3:PutBucketVersioning")]
         if acl and acl != {"HTTP_X_AMZ_ACL": "private"}:
             found.append(Permission("s3:PutBucketAcl"))
         if headers.get("HTTP_X_AMZ_OBJECT_OWNERSHIP"):
@@ -162,7 +191,7 @@ def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
     return tuple(found)
 
 
-def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -> Values:
+def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
     """Returns the request's condition values.
 
     A policy sees only the values that belong to the action (authz/policy/condition_keys.py).
@@ -177,6 +206,14 @@ def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -
     if _TAGGING in headers and "tagging" not in query:
         return values | tag_values(parse_qsl(headers[_TAGGING], keep_blank_values=True))
     return values
+
+
+def _lock_values(action: str, headers: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
+    """Returns the condition values of an upload's lock headers. The operation refuses headers that are invalid."""
+    if action == "s3:PutObject" and not LOCK_HEADER_KEYS.isdisjoint(headers):
+        with suppress(S3Error):
+            return lock_values(lock_of_request(headers), time.time())
+    return {}
 
 
 def _text(value: str) -> str:

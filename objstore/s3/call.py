@@ -24,6 +24,7 @@ from objstore.core.errors import BadRequest, BodyTooLarge, DomainError
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.core.names import wsgi_of
+from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -327,6 +328,8 @@ class S3Call:
             return self._deleted(headers.get(VERSION_ID, ""))
         if isinstance(answer.error, EncryptionRefused):
             return S3Error(answer.error.problem.value, answer.error.reason)
+        if isinstance(answer.error, LockRefused):
+            return S3Error(answer.error.code, str(answer.error))
         error = failure(answer.status, self)
         return S3Error(error.code, _message_of(answer.error), error.fields)
 

@@ -21,6 +21,7 @@ from objstore.s3.operations import (
     deletions,
     lifecycle,
     listings,
+    object_lock,
     objects,
     tagging,
     unconfigured,
@@ -45,6 +46,7 @@ TABLES: tuple[Mapping[tuple[str, str, str], Operation], ...] = (
     lifecycle.OPERATIONS,
     bucket_encryption.OPERATIONS,
     versions.OPERATIONS,
+    object_lock.OPERATIONS,
     attributes.OPERATIONS,
     uploads.OPERATIONS,
     parts.OPERATIONS,
@@ -59,16 +61,7 @@ _REFUSED = {
     "HTTP_X_AMZ_RENAME_SOURCE": "RenameObject",
     "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "website redirects of objects",
     "HTTP_X_AMZ_WRITE_OFFSET_BYTES": "appending to an object",
-    **{
-        f"HTTP_X_AMZ_{name}": "object lock"
-        for name in (
-            "BUCKET_OBJECT_LOCK_ENABLED",
-            "OBJECT_LOCK_EVENT_HOLD",
-            "OBJECT_LOCK_LEGAL_HOLD",
-            "OBJECT_LOCK_MODE",
-            "OBJECT_LOCK_RETAIN_UNTIL_DATE",
-        )
-    },
+    "HTTP_X_AMZ_OBJECT_LOCK_EVENT_HOLD": "event holds",
     "HTTP_X_AMZ_IF_MATCH_INITIATED_TIME": "conditions on the initiation time of an upload",
     **{
         f"HTTP_X_AMZ_CHECKSUM_{name}": "this checksum algorithm"

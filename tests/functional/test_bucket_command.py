@@ -47,7 +47,7 @@ def bucket(commands):
 
 def test_settings_apply_to_s3_clients(commands, s3, bucket):
     shown = json.loads(commands.ok("bucket", "create", bucket, "--quota", "1 KiB", "--versioning", "--json"))
-    settings = {"quota": 1024, "versioning": "on", "public": "no", "encryption": "off"}
+    settings = {"quota": 1024, "versioning": "on", "public": "no", "encryption": "off", "lock": "off"}
     assert shown == {"name": bucket, "objects": 0, "bytes": 0, **settings}
     assert bucket in [row["name"] for row in json.loads(commands.ok("bucket", "list", "--json"))]
     assert b"BucketAlreadyExists" in s3("PUT", f"/{bucket}", user="stranger")[1]
@@ -134,3 +134,18 @@ def test_remove_deletes_contents_only_when_forced_and_confirmed(commands, s3, bu
 def test_errors_name_their_cause(commands, words, code, message):
     found, _, error = commands("bucket", *words)
     assert found == code and message in error
+
+
+def test_lock_protects_a_version_until_it_is_released(commands, s3, bucket):
+    key = f"{bucket}/a b"
+    assert s3("PUT", f"/{bucket}/a%20b", b"x")[0] == 200
+    assert "no object lock" in commands("lock", key, "--hold", "on")[2]
+    assert "lock        governance:30d\n" in commands.ok("bucket", "set", bucket, "--lock", " Governance:30 days")
+    assert "cannot be disabled" in commands("bucket", "set", bucket, "--lock", "off")[2]
+    assert commands.ok("lock", key) == "retention   none\nlegal hold  off\n"
+    shown = json.loads(commands.ok("lock", key, "--governance", "2140-01-31", "--hold", "ON", "--json"))
+    assert shown == {"mode": "governance", "retain_until": "2140-01-31T00:00:00Z", "legal_hold": True}
+    assert "legal hold" in commands("bucket", "remove", bucket, "--force", "--yes")[2]
+    assert "can only be extended" in commands("lock", key, "--version-id", "null", "--clear")[2]
+    commands.ok("lock", key, "--version-id", "null", "--clear", "--bypass", "--hold", "off")
+    commands.ok("bucket", "remove", bucket, "--force", "--yes")

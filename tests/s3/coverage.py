@@ -143,7 +143,6 @@ _HEADERS: Mapping[str, Mapping[str, str]] = {
     },
     "encryption contexts": {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-context": "e30="},
     "dual-layer encryption (DSSE-KMS)": {"x-amz-server-side-encryption": "aws:kms:dsse"},
-    "object lock": {"x-amz-object-lock-mode": "GOVERNANCE"},
     "appending to an object": {"x-amz-write-offset-bytes": "9"},
     "website redirection of an object": {"x-amz-website-redirect-location": "/elsewhere"},
 }

@@ -24,6 +24,7 @@ from objstore.container.passes.sync.daemon import ContainerSyncDaemon, sync_shar
 from objstore.container.passes.sync.peer import RemoteCluster
 from objstore.container.passes.sync.settings import ContainerSyncDaemonSettings
 from objstore.core.http.headers import environ_key
+from objstore.core.limits import Limits
 from objstore.daemon.pass_ import EVERYTHING
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
@@ -35,6 +36,8 @@ from objstore.middleware import gatekeeper
 from objstore.middleware.objects.slo.filter import Slo
 from objstore.middleware.objects.slo.settings import SloSettings
 from objstore.middleware.objects.symlink import Symlink, SymlinkSettings
+from objstore.middleware.objects.versioning.filter import VersionedWrites
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.middleware.signed.container_sync import ContainerSyncFilter as FarFilter
 from objstore.middleware.signed.container_sync import ContainerSyncFilterSettings as FarSettings
 from objstore.ring.formats.ring_file import load
@@ -142,7 +145,8 @@ class SyncWorld:
         settings, problems = FarSettings.from_pairs(options)
         assert not problems
         realms = self._realms
-        app = _denying(Slo(Symlink(proxy, SymlinkSettings()), SloSettings()))
+        app = VersionedWrites(Symlink(proxy, SymlinkSettings()), VersionedWritesSettings(), Limits())
+        app = _denying(Slo(app, SloSettings()))
         app = gatekeeper.filter_factory({})(FarFilter(app, settings, lambda: realms))
         return proxy.at_the_edge(app)
 

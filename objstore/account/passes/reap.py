@@ -16,11 +16,12 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from objstore.account.passes.local_accounts import UnreadableAccountJob, jobs_of_accounts
 from objstore.account.passes.reap_plan import is_reaped_locally, targets_for_replica
 from objstore.account.passes.reap_settings import AccountReaperSettings
-from objstore.authz.removal import RULES, ObjectRemoval, check_removal, is_guarded
+from objstore.authz.removal import ObjectRemoval, check_removal, is_guarded
 from objstore.config.settings import reads
 from objstore.consistency.quorum import majority
 from objstore.core.hashing import HashSecrets
@@ -43,6 +44,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.wire.account_update import OVERRIDE_DELETED
 from objstore.wire.container_info import decode
+from objstore.wire.object_lock import CHECKED
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
 from objstore.wire.update_targets import ACCOUNT, CONTAINER, encode, targets_of
@@ -254,7 +256,7 @@ class AccountReaper:
             nonlocal failed
             for name in waiting:
                 may_go = not guarded or self._may_remove(job, name, policy, guarded)
-                is_gone = may_go and self._delete_object(job, name, policy.ring_name, policy.index)
+                is_gone = may_go and self._delete_object(job, name, policy, is_checked=bool(guarded))
                 counts["objects_deleted" if is_gone else "objects_remaining"] += 1
                 failed += not is_gone
 
@@ -278,8 +280,6 @@ class AccountReaper:
 
     def _guarded_infos(self, account: str, container: str) -> list[ContainerInfo] | None:
         """Returns the info of each replica by which the container is guarded, or None if too few have responded."""
-        if not RULES:
-            return []
         nodes, partition = self._primaries_of("container", account, container)
         replies = self.peers.heads(nodes, partition, f"/{account}/{container}")
         if len(replies) < majority(len(nodes)):
@@ -294,11 +294,12 @@ class AccountReaper:
         headers = [of_policy(policy.index), (title(OPEN_EXPIRED), "true")]
         replies = self.peers.heads(nodes, partition, "/" + "/".join(names), headers)
         copies = [reply.headers for reply in replies if reply.is_success]
-        removals = (ObjectRemoval(names, info, policy.index, copy) for info in infos for copy in copies)
+        now = partial(self.peers.time_of, nodes)
+        removals = (ObjectRemoval(names, info, policy.index, copy, now=now) for info in infos for copy in copies)
         return len(replies) == len(nodes) and all(check_removal(each) is None for each in removals)
 
-    def _delete_object(self, job: ReapContainerJob, name: str, ring_name: str, policy_index: int) -> bool:
-        nodes, partition = self._primaries_of(ring_name, job.account, job.container, name)
+    def _delete_object(self, job: ReapContainerJob, name: str, policy: Policy, *, is_checked: bool) -> bool:
+        nodes, partition = self._primaries_of(policy.ring_name, job.account, job.container, name)
         containers = targets_of(*self._primaries_of("container", job.account, job.container))
         timestamp = self.clock.now().internal
         statuses = [
@@ -308,7 +309,8 @@ class AccountReaper:
                 f"/{job.account}/{job.container}/{name}",
                 [
                     *encode(CONTAINER, targets_for_replica(containers, place, len(nodes))),
-                    of_policy(policy_index),
+                    of_policy(policy.index),
+                    *([CHECKED] if is_checked else []),
                     ("X-Timestamp", timestamp),
                 ],
             )

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from objstore.admin.buckets import encryption, public_access
+from objstore.admin.buckets import encryption, object_lock, public_access
 from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
@@ -117,6 +117,15 @@ SETTINGS: tuple[BucketSetting[Any], ...] = (
         encryption.parse_default,
         encryption.read_default,
         encryption.write_default,
+        implied="on",
+    ),
+    BucketSetting(
+        "lock",
+        "on|MODE:PERIOD",
+        "enable object lock and versioning for good; governance:30d or compliance:7y also sets a default retention",
+        object_lock.parse_setting,
+        object_lock.read_setting,
+        object_lock.write_setting,
         implied="on",
     ),
 )

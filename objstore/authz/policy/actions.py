@@ -80,10 +80,12 @@ SWIFT_ACL_ACTIONS = frozenset(
 """The actions that X-Container-Read and X-Container-Write can grant."""
 POLICY_ACTIONS = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
 """Actions that a policy cannot deny to the account's administrators, so that they cannot lock themselves out."""
+LOCK_ACTIONS = frozenset({"s3:BypassGovernanceRetention", "s3:PutObjectLegalHold", "s3:PutObjectRetention"})
 OWNER_ONLY_ACTIONS = BUCKET_ACTIONS - SWIFT_ACL_ACTIONS - {
     "s3:CreateBucket",
     "s3:DeleteBucket",
     "s3:GetBucketVersioning",
     "s3:PutBucketVersioning",
-} | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl"}
-"""Actions on bucket settings and on other users' access. Read or write access by an account ACL does not grant them."""
+} | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", *LOCK_ACTIONS}
+"""Actions on bucket settings, on other users' access and on locks. Read or write access by an account ACL does not
+grant them."""

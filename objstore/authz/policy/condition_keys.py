@@ -31,12 +31,17 @@ OF_EVERY_ACTION = frozenset(
 _LISTINGS = frozenset({"s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads"})
 _UPLOADS = frozenset({"s3:PutObject"})
 _ACL_WRITES = _UPLOADS | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", "s3:CreateBucket", "s3:PutBucketAcl"}
+_LOCK_WRITES = _UPLOADS | {"s3:PutObjectRetention", "s3:PutObjectLegalHold", "s3:BypassGovernanceRetention"}
 _TAG_WRITES = _UPLOADS | {"s3:PutObjectTagging", "s3:PutObjectVersionTagging"}
 OF_SOME_ACTIONS: Mapping[str, frozenset[str]] = {
     "s3:delimiter": _LISTINGS,
     "s3:max-keys": _LISTINGS,
     "s3:prefix": _LISTINGS,
     "s3:locationconstraint": frozenset({"s3:CreateBucket"}),
+    "s3:object-lock-legal-hold": _LOCK_WRITES,
+    "s3:object-lock-mode": _LOCK_WRITES,
+    "s3:object-lock-remaining-retention-days": _LOCK_WRITES,
+    "s3:object-lock-retain-until-date": _LOCK_WRITES,
     "s3:versionid": frozenset(action for action in OBJECT_ACTIONS if "ObjectVersion" in action),
     EXISTING_TAG: OBJECT_ACTIONS,
     REQUEST_TAG: _TAG_WRITES,

@@ -16,6 +16,7 @@ from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
+from objstore.wire.object_lock import ENFORCES_LOCKS
 
 Handler = Callable[[Request], Response]
 
@@ -79,5 +80,5 @@ class BackendApp:
             return plain(HTTPStatus.INTERNAL_SERVER_ERROR, "Internal server error; see the server's log for details")
 
     def _options(self, request: Request) -> Response:
-        own = {CONSISTENCY: STRONG} if TIMES in self._handlers else {}
+        own = {CONSISTENCY: STRONG, ENFORCES_LOCKS: "yes"} if TIMES in self._handlers else {}
         return plain(HTTPStatus.OK, headers={"allow": self._allow, "server": self._server, **own})

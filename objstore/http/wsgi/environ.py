@@ -175,6 +175,12 @@ class InfoService(Protocol):
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
         """Returns what a write to this name would remove, even if that is a link to a version or has expired."""
 
+    def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
+        """Returns the Unix time that a majority of an object's replicas has reached. Raises ClocksUnavailable."""
+
+    def check_lock_support(self, policy_index: int | None) -> None:
+        """Raises LockRefused unless the cluster can keep object locks in a storage policy, or in the default one."""
+
 
 class DeletionService(Protocol):
     """The interface through which middleware adds to the expirer's queue."""

@@ -22,6 +22,7 @@ from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.http.headers import RESPONSE_HEADERS, environ_key, header_name, is_true, title
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, client_path, quoted, text_of, wsgi_of
+from objstore.core.object_lock import LOCK
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
@@ -73,6 +74,7 @@ _NOT_COPIED_PREFIXES = (
     # A copy must not grant access implicitly. It only gets the ACL of its own request.
     "x-object-transient-sysmeta-s3-acl",
     "x-object-sysmeta-swift3-",
+    LOCK,  # A copy gets the lock of its own request, or the default of its bucket.
     # These describe the stored bytes, which may differ in the copy.
     "x-object-sysmeta-objstore-",
     "x-object-sysmeta-s3api-",

@@ -29,6 +29,7 @@ from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate
 from objstore.wire.object_change import TYPE, if_delete_at, next_part_power
+from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_read import CHANGED
 
 
@@ -51,6 +52,8 @@ class DeleteHandler:
                     request, path, address, timestamp, container_replicas(request, path), is_again=True
                 )
             return refusal
+        if not isinstance(stored, Absent) and is_unchecked(request.header, stored.headers):
+            return plain(HTTPStatus.FORBIDDEN, UNCHECKED)
         more = self._write(request, path, address, stored, timestamp)
         is_gone = isinstance(stored, Absent) or (
             if_delete_at_s is None and stored.is_expired(self._context.clock.now())

@@ -31,6 +31,7 @@ from objstore.storage.metadata_merge import MANIFEST, MANIFEST_AT
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.object_change import TYPE, is_replicated, next_part_power
+from objstore.wire.object_lock import UNCHECKED, is_unchecked
 from objstore.wire.object_read import WRITTEN, not_found_headers, opens_expired
 
 _SYSMETA = "x-object-sysmeta-"
@@ -60,6 +61,8 @@ class PostHandler:
             return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp) | own)
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
             return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp) | own)
+        if is_unchecked(request.header, stored.headers):
+            return plain(HTTPStatus.FORBIDDEN, UNCHECKED)
         content_type, typed_at = _content_type(request, stored, timestamp)
         replicas = container_replicas(request, path)
         if stored.timestamp >= timestamp and typed_at <= stored.content_type_timestamp:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from objstore.authz.removal import ObjectRemoval, is_unavailable, removal_refusal
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
+from objstore.core.object_lock import Now
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
@@ -31,6 +32,7 @@ class RemovalCheck:
 
     path: The object's path in backend requests.
     own_timestamp: The timestamp that an internal client has supplied, or None.
+    now: As in ObjectRemoval.
     stored_at: The timestamp of the body or tombstone that refusal() last found.
     """
 
@@ -41,6 +43,7 @@ class RemovalCheck:
     container: ContainerInfo
     policy_index: int
     own_timestamp: Timestamp | None
+    now: Now
     stored_at: Timestamp = ZERO
 
     def refusal(self) -> Response | None:
@@ -56,7 +59,9 @@ class RemovalCheck:
             return None
         is_replacement = self.request.method == "PUT"
         return removal_refusal(
-            ObjectRemoval(self.names, self.container, self.policy_index, read.headers, is_replacement, environ)
+            ObjectRemoval(
+                self.names, self.container, self.policy_index, read.headers, is_replacement, environ, self.now
+            )
         )
 
     def is_superseded(self, stamp: Timestamp | None) -> bool:

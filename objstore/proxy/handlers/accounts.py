@@ -14,6 +14,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, JSON, Response, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.database_timestamps import choose_timestamp
+from objstore.proxy.handlers import locked_deletions
 from objstore.proxy.headers import hide_owner_headers, kept_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.listings import BadQuery, listing
@@ -74,7 +75,8 @@ class AccountHandlers:
             return page(HTTPStatus.BAD_REQUEST, "Query parameters are not allowed when an account is deleted")
         if not self._services.settings.allow_account_management:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
-        return self._write(request, path)
+        refused = locked_deletions.account_refusal(self._infos, request.environ, _account(path))
+        return refused or self._write(request, path)
 
     def create(self, environ: Environ, account: str) -> bool:
         """Creates an account on its first use, and returns True if a quorum has stored it.

@@ -20,6 +20,7 @@ from objstore.http.wsgi.response import Response, page, plain
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.consistency.database_timestamps import DatabaseTimestamp
+from objstore.proxy.handlers import locked_deletions
 from objstore.proxy.handlers.accounts import AccountHandlers
 from objstore.proxy.headers import hide_owner_headers, kept_headers
 from objstore.proxy.info_cache import InfoCache
@@ -168,9 +169,10 @@ class ContainerHandlers:
 
     def delete(self, request: Request, path: ClientPath) -> Response:
         account, container = _names(path)
-        missing = self._missing_account(request.environ, account)
-        if missing is not None:
-            return missing
+        refused = self._missing_account(request.environ, account)
+        refused = refused or locked_deletions.container_refusal(self._infos, request.environ, account, container)
+        if refused is not None:
+            return refused
         headers = [(title(name), value) for name, value in kept_headers(request.environ, "container")]
         if self._services.settings.is_strong and request.header("x-timestamp") is None:
             return self._deletions.delete(request, account, container, headers)

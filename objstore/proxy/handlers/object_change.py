@@ -6,7 +6,7 @@ See doc/formats/servers.md.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from objstore.authz.removal import is_guarded
@@ -14,7 +14,9 @@ from objstore.consistency.quorum import quorum_size
 from objstore.consistency.write_quorum import is_done
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
+from objstore.core.names import VERSIONS_PREFIX
 from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import parse_version_name
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -25,6 +27,7 @@ from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.consistency.row_quorum import is_in_doubt, resend_row
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
+from objstore.proxy.lock_servers import replica_time
 from objstore.proxy.policy_types.interface import ObjectWriter
 from objstore.proxy.policy_types.table import reader_of, writer_of
 from objstore.proxy.responses import failure
@@ -51,6 +54,7 @@ from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
+from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, of_policy
 from objstore.wire.update_targets import CONTAINER, QUEUE, QUEUE_CONTAINER, SHARDING_STATE, of_shard
 
@@ -171,9 +175,14 @@ class ObjectChanges:
         request, place, names = change.request, change.place, change.names
         if not is_guarded(names[0], names[1], change.container) or request.method == "POST":
             return None
+        if _creates_version(change):
+            return None
         reader = reader_of(self._services, place, change.is_replicated)
         own_timestamp = change.stamp if _has_own_timestamp(request) else None
-        return RemovalCheck(reader, place.path, request, names, change.container, change.policy_index, own_timestamp)
+        now = partial(replica_time, self._services, place, change.is_replicated)
+        return RemovalCheck(
+            reader, place.path, request, names, change.container, change.policy_index, own_timestamp, now
+        )
 
     def is_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str = "") -> bool:
         """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).
@@ -208,6 +217,8 @@ class ObjectChanges:
         ]
         if change.expires is not None:
             found.append(("X-Delete-At", str(change.expires)))
+        if change.container.holds_locks:
+            found.append(CHECKED)
         return found
 
     def plan(self, change: ObjectChange, common: Headers, body: bytes = b"", method: str = "") -> RequestPlan:
@@ -262,6 +273,18 @@ def _row_headers(
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
         for nodes in assign_targets(ring.members(partition), servers)
     ]
+
+
+def _creates_version(change: ObjectChange) -> bool:
+    """Returns whether a PUT stores a version with the timestamp in its name.
+
+    Such a PUT removes nothing, because no object of that name has an earlier timestamp.
+    """
+    request, (_, container, name) = change.request, change.names
+    if request.method != "PUT" or not container.startswith(VERSIONS_PREFIX) or not _has_own_timestamp(request):
+        return False
+    parsed = parse_version_name(name)
+    return parsed is not None and parsed[1] == change.stamp.internal
 
 
 def _has_own_timestamp(request: Request) -> bool:

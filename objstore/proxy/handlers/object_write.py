@@ -19,6 +19,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.expiry import delete_at
+from objstore.proxy.handlers.locked_writes import guard_post, put_refusal
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
@@ -68,7 +69,7 @@ class ObjectWrites:
         name = _names(path)[2]
         check_name(name, "Object", limits.max_object_name_length + (_RESERVED_EXTRA if is_reserved(name) else 0))
         check_metadata(request.headers(), "object", limits, request.environ.get(META_VALUE_LENGTH))
-        refused = self._set_content_type(request, path)
+        refused = put_refusal(request.environ, authorized[1]) or self._set_content_type(request, path)
         if refused is not None:
             return refused
         return self._puts.put(self._change(request, path, *authorized, may_expire=True), length)
@@ -81,6 +82,9 @@ class ObjectWrites:
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
         change = self._change(request, path, *authorized, may_expire=True)
+        refused = guard_post(self._services, change)
+        if refused is not None:
+            return refused
         opened = []
         if self._services.settings.allow_open_expired and is_true(request.header("x-open-expired")):
             opened = [(title(OPEN_EXPIRED), "true")]
@@ -100,7 +104,8 @@ class ObjectWrites:
                 return self._not_found(change, timestamp, write)
             if change.place.settings.is_strong:
                 # The read has repaired the object, so a majority now has it.
-                written = self._changes.execute(change._replace(stamp=timestamp), None, describe)
+                comparison = self._changes.comparison(change) if change.container.holds_locks else None
+                written = self._changes.execute(change._replace(stamp=timestamp), comparison, describe)
                 if isinstance(written, Response):
                     return written
                 timestamp, write = written
@@ -175,7 +180,7 @@ class ObjectWrites:
         expires = None
         if may_expire:
             expires = delete_at(request.header("x-delete-at"), request.header("x-delete-after"), timestamp.seconds)
-            if request.environ.get(NEVER_EXPIRES):
+            if request.environ.get(NEVER_EXPIRES) or container.holds_locks:
                 expires = None
         place = self._services.object_place(index, *_names(path))
         replicated = uses_replication(request.environ)

@@ -18,6 +18,7 @@ from objstore.s3.access.initial import new_bucket_headers
 from objstore.s3.access.settings import pieces_of
 from objstore.s3.actions import amend
 from objstore.s3.call import SOURCE, S3Call
+from objstore.s3.operations import object_lock
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
@@ -102,18 +103,22 @@ def create(call: S3Call) -> Response:
     check_new_bucket(bucket)
     body = call.body()
     headers = new_bucket_headers(call, _configured(call, body) if body else {})
+    lock = object_lock.of_new_bucket(call)
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
     owner = account if names is None else names.claim(call.environ, bucket, account)
     if owner is None:
         raise S3Error("ServiceUnavailable")
     if owner != account:
         raise S3Error("BucketAlreadyExists", fields={"BucketName": bucket})
-    if call.info(account, bucket, fresh=True).exists:
+    if (info := call.info(account, bucket, fresh=True)).exists:
         _check_rights(call, account)
+        if lock and not info.has_object_lock:
+            why = "You already own this bucket, and it has no object lock. Enable versioning and then object lock."
+            raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": bucket})
         if call.settings.location != DEFAULT_LOCATION:
             raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
     else:
-        response = call.subrequest("PUT", account=account, headers=headers)
+        response = call.subrequest("PUT", account=account, headers=headers | lock)
         if not response.is_success:
             if names is not None:
                 names.release(bucket, account)

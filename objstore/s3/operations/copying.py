@@ -19,6 +19,7 @@ from objstore.s3.call import S3Call, written_version
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.expiration import expiration_of_write
 from objstore.s3.heartbeat import with_heartbeat
+from objstore.s3.operations import object_lock
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
@@ -174,7 +175,7 @@ def _send_copy(
 ) -> SubResponse:
     """Copies the source, provided that it still has the ETag in found."""
     headers = stored_headers(call.environ) if replaces else {"CONTENT_TYPE": ""}
-    headers |= new_object_headers(call) | encryption.of_new_object(call)
+    headers |= new_object_headers(call) | encryption.of_new_object(call) | object_lock.of_new_object(call)
     headers["HTTP_X_COPY_FROM"] = quoted(f"{source.bucket}/{source.key}")
     headers["HTTP_X_COPY_FROM_ACCOUNT"] = quoted(source.account)
     headers["HTTP_IF_MATCH"] = found["etag"]

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.ranges import ByteSpan
+from objstore.core.object_lock import LOCK
 from objstore.core.object_tags import TAGS_HEADER
 from objstore.core.uploads import UPLOAD_ID
 from objstore.http.status import HTTPStatus
@@ -19,11 +20,13 @@ from objstore.s3.access.initial import new_object_headers
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version, written_version
 from objstore.s3.conditions import WriteCondition
 from objstore.s3.expiration import expiration_of_read, expiration_of_write
+from objstore.s3.operations import object_lock
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import MultipartUpload
 from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.protocol.lock_documents import lock_headers
 from objstore.s3.protocol.metadata import s3_response_headers, stored_headers
 from objstore.s3.protocol.times import conditional_read, modified
 from objstore.s3.sharing import claim_for_upload
@@ -76,6 +79,8 @@ def read(call: S3Call) -> Response:
         headers.update(expiration_of_read(call, inner))
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
+    if LOCK in inner:
+        headers.update(lock_headers(inner))
     if inner.get(TAGS_HEADER):
         headers["x-amz-tagging-count"] = str(tags.number(inner))
     checksum = Checksum.load(inner.get(checksums.STORED, "")) if "HTTP_X_AMZ_CHECKSUM_MODE" in call.environ else None
@@ -146,6 +151,7 @@ def put(call: S3Call) -> Response:
         condition.check()
     headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
     headers.update(encryption.of_new_object(call))
+    headers.update(object_lock.of_new_object(call))
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5

@@ -16,7 +16,6 @@ from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
 
 _ERRORS = {
-    "object-lock": "ObjectLockConfigurationNotFoundError",
     "replication": "ReplicationConfigurationNotFoundError",
     "website": "NoSuchWebsiteConfiguration",
 }

@@ -37,6 +37,7 @@ from objstore.core.version_names import legacy_prefix, version_name, versions_co
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import DeletionService, Environ, WSGIApp
+from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.response import Response, plain
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.archive import IncompleteListing, internal_environ, list_rows, read_current
@@ -158,6 +159,30 @@ class PartCleanup:
         removed.discard()
         is_gone = removed.is_success or removed.status == HTTPStatus.NOT_FOUND
         return HTTPStatus.NO_CONTENT if is_gone else removed.status
+
+    def keep_used_part(self, environ: Environ, path: ClientPath, info: ContainerInfo, name: str) -> None:
+        """Makes the PUT of a part or a nested manifest fail if it would change the content of an object.
+
+        The upload can be completed while the part's body is arriving, so the check runs just before the commit.
+        """
+        others: BeforeCommit | None = environ.get(keys.BEFORE_COMMIT)
+        upload, etag = upload_of_part(name), environ.get("HTTP_ETAG")
+
+        def refusal() -> Response | None:
+            refused = None if others is None else others()
+            if refused is not None or upload is None:
+                return refused
+            old = read_current(self._app, environ, _path(path, hidden_container(path.container or ""), name), "HEAD")
+            old.discard()
+            if old.status == HTTPStatus.NOT_FOUND or (old.is_success and old.headers["etag"].strip('"') == etag):
+                return None
+            try:
+                is_used = self._object_using_parts(environ, path, info, UploadedObject(upload)) is not None
+            except (PartUseUnknown, IncompleteListing):
+                return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Could not determine whether an object uses the part.")
+            return plain(HTTPStatus.CONFLICT, "An object already uses the parts of this upload.") if is_used else None
+
+        environ[keys.BEFORE_COMMIT] = refusal
 
     def clear(self, environ: Environ, path: ClientPath) -> None:
         """Deletes the hidden container of a deleted bucket, with its contents. Raises IncompleteListing."""

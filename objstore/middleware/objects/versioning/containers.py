@@ -12,12 +12,14 @@ from urllib.parse import urlencode
 
 from objstore.authz.bucket_access import POLICY
 from objstore.authz.check import denial, is_owner
+from objstore.authz.object_lock import lock_refusal
 from objstore.authz.request_parser import keep_operation
 from objstore.core.errors import BadRequest
-from objstore.core.http.headers import is_true
+from objstore.core.http.headers import environ_key, is_true
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import RESERVED, ClientPath, quoted, wsgi_of
+from objstore.core.object_lock import ACCOUNT_LOCKS, BUCKET_LOCK, VERSIONS_LOCKED, LockRefused
 from objstore.core.version_names import AFTER_IDS, NULL, NULL_PARAMETER, parse_id, versions_container
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -30,10 +32,12 @@ from objstore.middleware.listing_rows import is_json_listing, pop_parameters, re
 from objstore.middleware.objects.versioning.archive import internal_environ
 from objstore.middleware.objects.versioning.legacy import HISTORY, STACK, container_named, location_of
 from objstore.middleware.objects.versioning.listing import merged, show_current
+from objstore.middleware.objects.versioning.objects import is_enabled
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.wire.request import POLICY_INDEX
 
 _ENABLED_KEY = "HTTP_X_VERSIONS_ENABLED"
+_LOCK_KEY = environ_key(f"x-container-sysmeta-{BUCKET_LOCK}")
 _SYS_ENABLED, _SYS_CONTAINER = "X-Container-Sysmeta-Versions-Enabled", "X-Container-Sysmeta-Versions-Container"
 _SYS_LOCATION, _SYS_MODE = "X-Container-Sysmeta-Versions-Location", "X-Container-Sysmeta-Versions-Mode"
 _LOCATION_KEYS = {"HTTP_X_VERSIONS_LOCATION": STACK, "HTTP_X_HISTORY_LOCATION": HISTORY}
@@ -52,7 +56,7 @@ class _Refused(Exception):
 
 def has_versioning_headers(environ: Environ) -> bool:
     """Returns whether a container PUT or POST has any versioning header."""
-    return any(key in environ for key in (_ENABLED_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
+    return any(key in environ for key in (_ENABLED_KEY, _LOCK_KEY, *_LOCATION_KEYS, *_REMOVAL_KEYS))
 
 
 class ContainerVersions:
@@ -68,6 +72,8 @@ class ContainerVersions:
     ) -> Iterable[bytes]:
         """Handles a PUT or POST that has versioning headers."""
         try:
+            if _LOCK_KEY in environ:
+                return self._lock(environ, start_response, path, info)
             self._convert_location(environ, path, info)
             requested = environ.pop(_ENABLED_KEY, None)
             if requested is None:
@@ -75,6 +81,47 @@ class ContainerVersions:
             return self._switch(environ, start_response, path, info, is_on=is_true(requested))
         except _Refused as refused:
             return refused.response(environ, start_response)
+        except LockRefused as error:
+            return lock_refusal(error)(environ, start_response)
+
+    def _lock(
+        self, environ: Environ, start_response: StartResponse, path: ClientPath, info: ContainerInfo
+    ) -> Iterable[bytes]:
+        """Stores the configuration of object lock, and creates the bucket for a PUT. Raises _Refused or LockRefused.
+
+        The configuration is stored last, so no version gets a lock before its container and its account are guarded.
+        """
+        is_new = environ["REQUEST_METHOD"] == "PUT"
+        denied = denial(Request(environ))
+        if denied is not None:
+            raise _Refused(denied)
+        if not self._settings.allow_object_versioning:
+            raise LockRefused("NotImplemented", "Object lock needs allow_object_versioning = true in the proxy.")
+        if not (is_new or is_enabled(info)):
+            raise LockRefused("InvalidBucketState", "Object lock needs versioning. Enable versioning first.")
+        if not info.has_object_lock:
+            environ[keys.INFO].check_lock_support(None if is_new else info.policy_index)
+        post = internal_environ(environ, "POST", environ["PATH_INFO"]) | {_LOCK_KEY: environ.pop(_LOCK_KEY)}
+        if is_new:
+            created = call(self._app, environ)
+            if not created.is_success:
+                start_response(created.status_line, created.header_list)
+                return created.body
+            created.discard()
+            info = environ[keys.INFO].container(environ, path.account, path.container)
+        self._mark_account(environ, path)
+        self._create_hidden(environ, path, info.policy_index, holds_locks=True)
+        self._set_enabled(post, path)
+        return self._app(post, start_response)
+
+    def _mark_account(self, environ: Environ, path: ClientPath) -> None:
+        """Records that the account's deletion must look for buckets with object lock. Raises _Refused."""
+        if ACCOUNT_LOCKS not in environ[keys.INFO].account(environ, path.account).sysmeta:
+            account, mark = wsgi_of(f"/{path.version}/{path.account}"), f"x-account-sysmeta-{ACCOUNT_LOCKS}"
+            response = call(self._app, internal_environ(environ, "POST", account, **{mark: "true"}))
+            response.discard()
+            if not response.is_success:
+                raise _Refused(_unavailable("Object lock could not be enabled."))
 
     def _convert_location(self, environ: Environ, path: ClientPath, info: ContainerInfo) -> None:
         """Converts X-Versions-Location and X-History-Location to system metadata. Raises _Refused."""
@@ -113,6 +160,8 @@ class ContainerVersions:
         denied = denial(Request(environ))
         if denied is not None:
             raise _Refused(denied)
+        if info.has_object_lock and not is_on:
+            raise LockRefused("InvalidBucketState", "Versioning cannot be suspended in a bucket with object lock.")
         if not (is_on or keys.S3_REQUEST in environ):
             environ[_key(_SYS_ENABLED)] = "False"
             return self._app(environ, start_response)
@@ -120,7 +169,7 @@ class ContainerVersions:
             return self._create_versioned(environ, start_response, path)
         if info.exists:
             # In S3, a bucket with suspended versioning also needs the hidden container, for delete markers.
-            self._create_hidden(environ, path, info.policy_index)
+            self._create_hidden(environ, path, info.policy_index, holds_locks=info.has_object_lock)
             self._set_enabled(environ, path, is_on=is_on)
         return self._app(environ, start_response)
 
@@ -130,7 +179,7 @@ class ContainerVersions:
         response = call(self._app, environ)
         if response.is_success:
             info = environ[keys.INFO].container(environ, path.account, path.container)
-            self._create_hidden(environ, path, info.policy_index)
+            self._create_hidden(environ, path, info.policy_index, holds_locks=info.has_object_lock)
             post = internal_environ(environ, "POST", environ["PATH_INFO"])
             self._set_enabled(post, path)
             posted = call(self._app, post)
@@ -141,9 +190,11 @@ class ContainerVersions:
         start_response(response.status_line, response.header_list)
         return response.body
 
-    def _create_hidden(self, environ: Environ, path: ClientPath, policy_index: int) -> None:
+    def _create_hidden(self, environ: Environ, path: ClientPath, policy_index: int, *, holds_locks: bool) -> None:
         """Creates the hidden container. Raises _Refused."""
         put = internal_environ(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
+        if holds_locks:
+            put[environ_key(f"x-container-sysmeta-{VERSIONS_LOCKED}")] = "true"
         response = call(self._app, put)
         text = response.read(65536)
         if response.status == HTTPStatus.BAD_REQUEST:

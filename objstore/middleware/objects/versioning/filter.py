@@ -31,6 +31,7 @@ from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.archive import with_guard
 from objstore.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
 from objstore.middleware.objects.versioning.legacy import LegacyVersions, location_of
+from objstore.middleware.objects.versioning.locks import LockedObjects
 from objstore.middleware.objects.versioning.objects import ObjectVersions, requested_id
 from objstore.middleware.objects.versioning.s3_objects import S3ObjectVersions
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
@@ -47,6 +48,8 @@ class VersionedWrites:
         clock = clock or SystemClock()
         self._objects = ObjectVersions(app, clock)
         self._s3_objects = S3ObjectVersions(app, self._objects)
+        self._locked = LockedObjects(app, self._objects, self._objects, clock)
+        self._s3_locked = LockedObjects(app, self._objects, self._s3_objects, clock)
         self._containers = ContainerVersions(app, settings, limits)
         self._legacy = LegacyVersions(app, clock)
 
@@ -87,6 +90,8 @@ class VersionedWrites:
                     return refused(environ, start_response)
                 environ = guarded
         if _has_versions(info):
+            if info.has_object_lock:
+                return (self._s3_locked if is_s3 else self._locked)(environ, start_response, path, info)
             versions = self._s3_objects if is_s3 else self._objects
             return versions(environ, start_response, path, info)
         if is_s3 and version_id not in ("", NULL):

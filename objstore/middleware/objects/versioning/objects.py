@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote
 
 from objstore.authz.check import denial, side_effect_denial
+from objstore.authz.object_lock import ROLLS_BACK
 from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, requested_version, sets_expiry
 from objstore.core.errors import BadRequest
@@ -196,7 +197,8 @@ class ObjectVersions:
         try:
             linked = self.link(environ, path, self._version(data, path, at, response), follow_up_timestamp(at))
         except VersioningRefused:
-            self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
+            own = {ROLLS_BACK: True} if response.status == HTTPStatus.CREATED else {}
+            self.remove(internal_environ(environ, "DELETE", version_path(path, at)) | own).discard()
             raise
         headers = [pair for pair in response.header_list if pair[0].lower() != "content-length"]
         if linked.is_success:
@@ -357,6 +359,10 @@ class ObjectVersions:
         if not stored.is_success:
             raise VersioningRefused(unavailable("The current object could not be kept as a version."))
 
+    def adopt(self, environ: Environ, path: ClientPath) -> None:
+        """Copies an object from before versioning to a version, and leaves it in place. Raises VersioningRefused."""
+        self._keep_current(environ, path)
+
     def stored(self, environ: Environ, path: ClientPath, at: Timestamp) -> StoredVersion | None:
         """Returns a stored version or delete marker, or None. Raises VersioningRefused if it cannot be read."""
         response = read_current(self._app, environ, version_path(path, at), "HEAD")
@@ -440,7 +446,7 @@ class ObjectVersions:
 
 
 def is_enabled(info: ContainerInfo) -> bool:
-    return is_true(info.sysmeta.get("versions-enabled"))
+    return is_true(info.sysmeta.get("versions-enabled")) or info.has_object_lock
 
 
 def requested_id(environ: Environ) -> str:

@@ -197,6 +197,8 @@ class S3ObjectVersions:
         self._promote_previous(environ, path, at, is_marker=is_marker)
         if at is not None:
             removed = self._versions.remove(internal_environ(environ, "DELETE", version_path(path, at)))
+            if REMOVAL_HEADER in removed.headers:
+                return removed
             removed.discard()
             if not _is_done(removed):
                 raise VersioningRefused(unavailable("The version could not be removed."))

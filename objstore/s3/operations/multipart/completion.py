@@ -96,6 +96,8 @@ def _complete(call: S3Call, upload: MultipartUpload, requested: Sequence[Request
     )
     record.write(result)
     unused = sorted(known.keys() - {part.number for part in parts})
+    if unused and call.bucket_info.has_object_lock:
+        unused = []  # Another completion of this upload may have stored a locked version that uses them.
     upload.delete([upload.name, *(upload.part_name(number) for number in unused)])
     return result
 

@@ -31,7 +31,7 @@ _STORED_BYTES_MAX = 4096
 def stored_headers(call: S3Call) -> dict[str, str]:
     """Returns the headers that CreateMultipartUpload stores with the upload, as environ keys."""
     request: S3Request = call.environ[S3_REQUEST]
-    kept = {key: value for key, value in request.values.items() if key.startswith("s3:x-amz-")}
+    kept = {key: value for key, value in request.values.items() if key.startswith(("s3:x-amz-", "s3:object-lock-"))}
     text = urlencode({key: value for key, value in kept.items() if key not in _OF_EACH_REQUEST}, doseq=True)
     return {environ_key(STORED): text} if 0 < len(text) <= _STORED_BYTES_MAX else {}
 

@@ -21,6 +21,7 @@ from objstore.s3 import encryption
 from objstore.s3.access.initial import new_object_headers
 from objstore.s3.call import S3Call
 from objstore.s3.expiration import abort_headers
+from objstore.s3.operations import object_lock
 from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
 from objstore.s3.operations.multipart import policy_values
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
@@ -51,7 +52,7 @@ def create(call: S3Call) -> Response:
     upload = MultipartUpload(call, new_id(SystemClock().now(), os.urandom(8)))
     headers = policy_values.stored_headers(call)
     headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
-    headers |= encryption.of_new_object(call)
+    headers |= encryption.of_new_object(call) | object_lock.of_new_object(call)
     parties = _parties(call, headers).parameters
     headers[environ_key(KIND)] = joined(kind.stored, parties)
     headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties})

@@ -1,0 +1,93 @@
+"""The PUTs and POSTs of objects in a bucket with object lock.
+
+A POST replaces all of a version's metadata on each replica. A replica that had missed the lock would store newer
+metadata without it, and replication would spread that. Every POST of a version is therefore a conditional write that
+carries the lock which a majority has.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from objstore.authz.object_lock import BYPASSES, LOCK_CHANGE, lock_refusal
+from objstore.core.errors import ClocksUnavailable
+from objstore.core.info import ContainerInfo
+from objstore.core.object_lock import LOCK, LOCK_KEY, OFF, LockChange, LockRefused, check_lockable, lock_of
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import CONDITION, S3_REQUEST, Environ
+from objstore.http.wsgi.hooks import BeforeCommit
+from objstore.http.wsgi.response import Response
+from objstore.proxy.consistency.removal_check import read_stored
+from objstore.proxy.handlers.object_change import ObjectChange
+from objstore.proxy.lock_servers import replica_time
+from objstore.proxy.policy_types.table import reader_of
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Services
+
+_VERSION_LINK_KEY = "HTTP_X_OBJECT_SYSMETA_VERSIONS_SYMLINK"
+_POLICY_KEY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
+_UNGUARDED = LockRefused(
+    "ServiceUnavailable",
+    "The object would be stored without the bucket's object lock. Try again, or set the lock configuration again.",
+)
+
+
+def put_refusal(environ: Environ, container: ContainerInfo) -> Response | None:
+    """Refuses a PUT whose lock would not be enforced, or that has passed the versioning filter without becoming a
+    version. Both happen if a filter had outdated container info. The reconciler, which names a policy, is exempt."""
+    is_unguarded = LOCK_KEY in environ and not container.holds_locks
+    is_unversioned = container.has_object_lock and _VERSION_LINK_KEY not in environ and _POLICY_KEY not in environ
+    return lock_refusal(_UNGUARDED) if is_unguarded or is_unversioned else None
+
+
+def guard_post(services: Services, change: ObjectChange) -> Response | None:
+    """Makes a POST in a container with locks conditional. Refuses a change of a lock in any other container."""
+    environ = change.request.environ
+    if change.container.holds_locks:
+        environ[CONDITION] = _LockCondition(services, change, environ.get(CONDITION)).refusal
+    elif LOCK_CHANGE in environ:
+        return lock_refusal(_UNGUARDED)
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class _LockCondition:
+    """The condition of a version's POST. It also puts the lock that the POST must store into the request."""
+
+    services: Services
+    change: ObjectChange
+    others: BeforeCommit | None
+
+    def refusal(self) -> Response | None:
+        change, environ = self.change, self.change.request.environ
+        reader = reader_of(self.services, change.place, change.is_replicated)
+        read = read_stored(reader, change.place.path, change.policy_index, environ)
+        if not is_success(read.status):
+            is_gone = read.status == HTTPStatus.NOT_FOUND
+            return failure(HTTPStatus.NOT_FOUND if is_gone else HTTPStatus.SERVICE_UNAVAILABLE)
+        try:
+            text = self._new_lock(read.headers)
+        except LockRefused as error:
+            return lock_refusal(error)
+        except ClocksUnavailable as error:
+            return lock_refusal(LockRefused("ServiceUnavailable", str(error)))
+        if text:
+            environ[LOCK_KEY] = text
+        return None if self.others is None else self.others()
+
+    def _new_lock(self, stored: dict[str, str]) -> str:
+        """Returns the value of LOCK after this POST. Raises LockRefused or ClocksUnavailable."""
+        environ, lock = self.change.request.environ, lock_of(stored)
+        wanted: LockChange | None = environ.get(LOCK_CHANGE)
+        if wanted is not None:
+            if wanted.retention is not None or wanted.hold not in ("", OFF):
+                check_lockable(stored.get)
+            return wanted.applied_to(lock, self._now_s, bypasses=BYPASSES in environ).dump()
+        # S3 changes only tags and ACLs. A POST of the Swift API replaces the metadata, and can replace the content
+        # with X-Object-Manifest.
+        if S3_REQUEST not in environ and (why := lock.objection(self._now_s)) is not None:
+            raise LockRefused("AccessDenied", why)
+        return stored.get(LOCK, "")
+
+    def _now_s(self) -> float:
+        return replica_time(self.services, self.change.place, self.change.is_replicated)
