@@ -19,6 +19,7 @@ from objstore.cluster.trust import join_token as tokens
 from objstore.cluster.trust.cluster_key import KEY_FILE, ClusterKey, ClusterKeyStore
 from objstore.cluster.trust.token_store import TokenRefused, TokenStore
 from objstore.consistency.sync_state import SyncState, SyncStateStore
+from objstore.core.object_lock import LOCK
 from objstore.db.container.broker import KIND, ContainerBroker
 from objstore.db.database import Databases
 from objstore.db.pending import records
@@ -134,6 +135,11 @@ OBJECTS = {
         changed(lambda engine: engine.post(ADDRESS, ts(NEW), {"x-object-meta-a": "1"}, None)),
         stored,
         hashed((b"old", OLD, {})),
+    ),
+    "extension of a retention": Operation(
+        changed(lambda engine: engine.post(ADDRESS, ts(NEW), {LOCK: "COMPLIANCE 2000 -"}, None)),
+        stored,
+        hashed((b"old", OLD, {LOCK: "COMPLIANCE 1000 -"})),
     ),
     "delete": Operation(changed(lambda engine: engine.delete(ADDRESS, ts(NEW))), stored, hashed((b"old", OLD, {}))),
     "put after delete": Operation(

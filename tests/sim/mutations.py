@@ -5,6 +5,7 @@ python -m tests.sim --mutation "no fsync" --seeds 1..20
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Callable
 from typing import Any
@@ -27,7 +28,9 @@ from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferR
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.proxy.consistency import database_timestamps
+from objstore.proxy.handlers import object_change
 from objstore.proxy.handlers.object_change import ObjectChanges
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
 from objstore.replication.databases import replicator
@@ -216,7 +219,19 @@ def _old_replicas_leave_at_once() -> None:
     moves.moves_between = lambda *_: {}
 
 
+def _own_clock_ends_retention() -> None:
+    """A proxy compares a retention with its own clock."""
+    object_change.replica_time = InfoCache.replica_time = lambda *_: time.time()
+
+
+def _locks_checked_early() -> None:
+    """Only the versioning filter checks the lock, so the DELETE is not a conditional write."""
+    ObjectChanges._removal_check = lambda *_: None
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
+    "own clock ends retention": _own_clock_ends_retention,
+    "locks checked early": _locks_checked_early,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

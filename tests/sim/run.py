@@ -24,6 +24,7 @@ from tests.sim.faults import Faults
 from tests.sim.history import History
 from tests.sim.host import HOST, Ended, Stuck, where_everybody_waits
 from tests.sim.judge import violations
+from tests.sim.locks import LockingClients
 from tests.sim.losses import Losses
 from tests.sim.minds import Minds
 from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
@@ -38,7 +39,7 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script}
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
-MIXES = ("plain", "deep", "accounts", "rsync", "policies", *JUDGED)
+MIXES = ("plain", "deep", "accounts", "rsync", "policies", "locks", *JUDGED)
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
 _OVERLOAD = 10.0
@@ -106,6 +107,8 @@ def run_seed(
     try:
         if mix in JUDGED:
             _converse(World(root, skews_s=(0.0,), engine=engine), outcome, troubles, JUDGED[mix])
+        elif mix == "locks":
+            _lock(World(root, skews_s=(0.0,), engine=engine), outcome, troubles)
         else:
             _play(World(root, 2 if mix == "policies" else 1, engine=engine), outcome, mix, clients, requests, faults)
         if engine == "memory":
@@ -164,9 +167,9 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
         HOST.trace(f"history {write}")
 
 
-def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
+def _start_strong(world: World, *, has_moves: bool) -> None:
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # No check reads the account's totals.
-    if "moved" not in names and script is not moving.script:
+    if not has_moves:
         backfill.RING_KNOWN_S = 0.0  # The rings do not change, so backfill need not wait for them to propagate.
     for builder in world.builders.values():
         builder.set_overload(_OVERLOAD)
@@ -174,6 +177,26 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     for node in world.nodes:
         for name in REPLICATORS:
             node.run_pass(name)  # The first pass records the sync state of the node's drives.
+
+
+def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+    _start_strong(world, has_moves="moved" in names)
+    clients, troubles = LockingClients(world, outcome.seed), Troubles(world, outcome.seed)
+    clients.prepare()
+    troubles.begin(names)
+    clients.run()
+    troubles.end()
+    eventlet.sleep(_PAUSE_S)
+    world.heal()
+    for outcome.rounds in range(1, ROUNDS_AT_LEAST + 1):
+        _round(world, outcome.rounds)
+        eventlet.sleep(_PAUSE_S)
+    outcome.writes = len(clients.versions)
+    outcome.problems += clients.problems()
+
+
+def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
+    _start_strong(world, has_moves="moved" in names or script is moving.script)
     if script is moving.script:
         operations = _converse_during_change(world, outcome, names)
     else:

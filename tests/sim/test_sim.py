@@ -61,6 +61,8 @@ PROMISE_CAUGHT_BY = {
 """Mutations of the strong consistency protocol, and the faults that make each visible to clients."""
 RACE_CAUGHT_BY = {"nothing withdrawn": "busy,clocks"}
 """The same, for mutations that are visible only when all clients write one object."""
+LOCKS_CAUGHT_BY = {"own clock ends retention": "1..10", "locks checked early": "1..20"}
+"""Mutations of object lock, and seeds."""
 MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
 
@@ -227,8 +229,20 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
     assert_noticed(mutation, *CAUGHT_BY_MORE[mutation])
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("faults", ["none", "busy,killed", "3"])
+def test_no_locked_version_is_lost(faults):
+    assert "4 seeds, 0 failed" in passes("--mix", "locks", "--faults", faults, "--seeds", "1..4", "--jobs", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", LOCKS_CAUGHT_BY)
+def test_the_loss_of_a_locked_version_is_noticed(mutation):
+    assert_noticed(mutation, "locks", LOCKS_CAUGHT_BY[mutation])
+
+
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
-    caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY
+    caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
     known = re.findall(r'^    "(.+)": _\w+,$', (ROOT / "tests/sim/mutations.py").read_text(), re.MULTILINE)
     assert sorted(known) == sorted(caught)
