@@ -4,7 +4,9 @@ import json
 
 import pytest
 
-from tests.support.storage_nodes import Away
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.write.update_targets import plan_without_targets
+from tests.support.storage_nodes import Away, eventually
 
 CONTAINER = "/v1/AUTH_a/c"
 COLOUR = "x-container-meta-colour"
@@ -77,22 +79,23 @@ def test_a_container_made_deleted_and_made_again_is_so_on_the_other_machine(mach
     assert second.put(f"{CONTAINER}/o", body=b"a").status == 201
 
 
-def test_a_change_waits_for_nobody_who_was_not_told_anything(machines):
-    """Only other machines' leases count, and only those of this name."""
+def test_a_change_waits_only_for_leases_of_other_machines_on_the_same_name(machines):
     first, second = machines
     services = first.app._services
-    second.head("/v1/AUTH_a/other")
-    first.head(CONTAINER)
-    place = services.container_place("AUTH_a", "c")
-    from objstore.peers.exchange import BackendRequest
-    from objstore.proxy.write.update_targets import plan_without_targets
+    # The lease table belongs to the process, so a name that other tests use may still be leased.
+    assert first.put("/v1/AUTH_a/unshared").status == 201
+    place = services.container_place("AUTH_a", "unshared")
 
-    headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), *services.lessee_headers]
-    write = services.write(
-        place, plan_without_targets(BackendRequest("POST", place.path, [*headers, ("Content-Length", "0")]))
-    )
-    assert write.status == 204
-    assert not any("x-objstore-leased" in reply.headers for reply in write.replies)
+    def is_not_delayed():
+        second.head(CONTAINER)
+        first.head("/v1/AUTH_a/unshared")
+        headers = [("Host", "x"), ("X-Timestamp", services.clock.now().internal), ("Content-Length", "0")]
+        request = BackendRequest("POST", place.path, [*headers, *services.lessee_headers])
+        write = services.write(place, plan_without_targets(request))
+        assert write.status == 204
+        return not any("x-objstore-leased" in reply.headers for reply in write.replies)
+
+    eventually(is_not_delayed, "the lease that a server assumes after its start has expired")
 
 
 def test_listings_of_servers_that_do_not_say_what_they_hold(strong_nodes, machines):
