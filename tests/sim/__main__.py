@@ -54,7 +54,7 @@ def main(argv: list[str] | None = None) -> int:
         return _judge_reads(seeds, arguments)
     failed = []
     begun = perf_counter()
-    for (seed, _), outcome in _outcomes([(seed, "") for seed in seeds], arguments):
+    for (seed, _), outcome in _outcomes([(seed, arguments.faults or "") for seed in seeds], arguments):
         if arguments.digest:
             print(f"seed {seed}: {_digest(outcome['trace'])}", flush=True)
         if outcome["problems"]:
@@ -126,7 +126,7 @@ def _parser() -> argparse.ArgumentParser:
         "--faults",
         type=_faults,
         metavar="NAMES",
-        help=f"of the mix reads: none, all, some at once, as in killed,clocks, or how many, which then differ by seed; "
+        help=f"of the mixes reads and locks: none, all, some at once, as in killed,clocks, or how many, which then differ by seed; "
         f"there are {', '.join(TROUBLES)} "
         "(default: none, then each alone)",
     )

@@ -123,7 +123,7 @@ def test_nothing_is_asked_of_the_pipeline_before_the_signature_holds(change, sta
     [
         ("PUT", "/photos?replication"),
         ("DELETE", "/photos?website"),
-        ("PUT", "/photos/a?retention"),
+        ("DELETE", "/photos/a?retention"),
         ("DELETE", "/photos/a?legal-hold"),
         ("POST", "/photos/a?select&select-type=2"),
         ("PUT", "/photos/a?renameObject"),
@@ -139,7 +139,7 @@ def test_what_nobody_serves_is_refused_before_anything_is_asked(method, target):
     "name",
     [
         "x-amz-server-side-encryption-context",
-        "x-amz-object-lock-mode",
+        "x-amz-object-lock-event-hold",
         "x-amz-write-offset-bytes",
     ],
 )

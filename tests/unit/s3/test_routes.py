@@ -45,7 +45,7 @@ def test_no_operation_is_taken_for_the_one_without_its_subresource(method, level
 
 @pytest.mark.parametrize(
     "name",
-    "accelerate analytics intelligent-tiering inventory logging metrics notification object-lock "
+    "accelerate analytics intelligent-tiering inventory logging metrics notification "
     "replication requestPayment website".split(),
 )
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
@@ -59,10 +59,7 @@ def test_a_setting_that_cannot_be_made_is_refused(method, name):
     ("name", "value"),
     [
         ("x-amz-server-side-encryption-context", "e30="),
-        ("x-amz-object-lock-mode", "COMPLIANCE"),
-        ("x-amz-object-lock-retain-until-date", "2030-01-01T00:00:00Z"),
-        ("x-amz-object-lock-legal-hold", "ON"),
-        ("x-amz-bucket-object-lock-enabled", "true"),
+        ("x-amz-object-lock-event-hold", "ON"),
         ("x-amz-website-redirect-location", "/other"),
         ("x-amz-write-offset-bytes", "5"),
         ("x-amz-mfa", "serial 123456"),
@@ -76,4 +73,4 @@ def test_a_header_that_promises_what_nobody_keeps_is_refused(name, value):
 
 
 def test_a_header_that_says_no_is_none():
-    routes.check_headers(make_environ("PUT", "/bucket", headers={"x-amz-bucket-object-lock-enabled": "false"}))
+    routes.check_headers(make_environ("PUT", "/bucket", headers={"x-amz-object-lock-event-hold": "OFF"}))

@@ -150,7 +150,7 @@ REFUSED = {
     "an action that no resource has": policy(statement(Action="s3:ListBucket")),
     "an object's action for the bucket": policy(statement(Resource="arn:aws:s3:::b")),
     "an unknown operator": policy(statement(Condition={"StringSounds": {"s3:prefix": "a"}})),
-    "a key that nobody judges": policy(statement(Condition={"StringEquals": {"s3:object-lock-mode": "b"}})),
+    "a key that nobody judges": policy(statement(Condition={"StringEquals": {"s3:no-such-key": "b"}})),
     "an address that is none": policy(statement(Condition={"IpAddress": {"aws:SourceIp": "10.0.0.0.0"}})),
     "a variable that is none": policy(statement(Resource="arn:aws:s3:::b/${aws:shoesize}/*")),
     "variables in the old version": policy(statement(Resource="arn:aws:s3:::b/${aws:username}"), version="2008-10-17"),
