@@ -126,7 +126,7 @@ def _parser() -> argparse.ArgumentParser:
         "--faults",
         type=_faults,
         metavar="NAMES",
-        help=f"of the mixes reads and locks: none, all, some at once, as in killed,clocks, or how many, which then differ by seed; "
+        help=f"of reads and locks: none, all, some at once, as in killed,clocks, or how many, which then differ by seed; "
         f"there are {', '.join(TROUBLES)} "
         "(default: none, then each alone)",
     )
