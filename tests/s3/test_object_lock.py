@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from tests.s3.differences import minio_differs
 from tests.support.object_lock import (
     BYPASS,
     HELD,
@@ -89,11 +90,16 @@ INVALID_DEFAULTS = {
 
 
 @pytest.mark.parametrize(("default", "code"), INVALID_DEFAULTS.values(), ids=INVALID_DEFAULTS)
+@minio_differs(
+    "assert '(InvalidArgument)?' ==",
+    "MinIO responds with InvalidArgument, and accepts two modes. The recordings have MalformedXML.",
+)
 def test_an_invalid_default_is_refused(main, own_bucket, default, code):
     assert put(main, f"{own_bucket}?object-lock", lock_configuration(default)).code == code
     assert main.get(f"{own_bucket}?object-lock").texts("Rule") == []
 
 
+@minio_differs("assert 409 == 200", "MinIO enables lock only at creation. AWS also does for a versioned bucket.")
 def test_lock_can_be_enabled_once_versioning_is(main, empty_bucket):
     target = f"{empty_bucket}?object-lock"
     assert put(main, target, lock_configuration()).status in (400, 409)
@@ -112,6 +118,7 @@ def test_a_bucket_without_lock_accepts_no_lock(main, empty_bucket):
 # Versions
 
 
+@minio_differs("'InvalidRequest' == 'AccessDenied'", "MinIO refuses with 400. The recordings have 403.")
 def test_governance_retention_is_shortened_or_removed_only_with_the_bypass(main, key):
     version = version_of(main, key, retained("GOVERNANCE", 2))
     assert put(main, f"{version}&retention", retention("GOVERNANCE", 3)).status == 200
@@ -160,6 +167,7 @@ INVALID_HEADERS = {
 
 
 @pytest.mark.parametrize("headers", INVALID_HEADERS.values(), ids=INVALID_HEADERS)
+@minio_differs("assert 200 == 400", "MinIO accepts any legal hold status. AWS allows only ON and OFF.", cases="hold")
 def test_an_upload_with_invalid_lock_headers_stores_nothing(main, key, headers):
     assert put(main, key, headers=headers).status == main.ask("POST", f"{key}?uploads", headers=headers).status == 400
     assert main.head(key).status == 404
