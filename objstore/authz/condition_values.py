@@ -17,7 +17,7 @@ from objstore.authz.policy.condition_keys import EXISTING_TAG, applies_to
 from objstore.authz.policy.document import ANONYMOUS
 from objstore.authz.s3_acl import arn_of
 from objstore.core.object_tags import stored_tags
-from objstore.http.wsgi.environ import REGION, S3_REQUEST, SESSION, Environ
+from objstore.http.wsgi.environ import IS_FORM_UPLOAD, REGION, S3_REQUEST, SESSION, Environ
 
 _DEFAULT_REGION = "us-east-1"
 
@@ -90,6 +90,8 @@ def _token_issue_time(values: ConditionValues) -> str | None:
 
 def _auth_type(values: ConditionValues) -> str | None:
     request = values.signed_request
+    if request is not None and IS_FORM_UPLOAD in values.environ:
+        return "POST"
     return None if request is None else "REST-QUERY-STRING" if request.is_url else "REST-HEADER"
 
 

@@ -1192,7 +1192,7 @@ NAMES: dict[str, dict[str, str]] = {
         "ContainerSync": "ContainerSyncFilter",
         "ContainerSyncSettings": "ContainerSyncFilterSettings",
     },
-    "objstore.middleware.signed.form_parser": {"File": "FormFile"},
+    "objstore.middleware.signed.form_parser": {"File": "FormFile", "is_form": "objstore.http.wsgi.form_data:is_form"},
     "objstore.middleware.signed.formpost": {"Terms": "FormTerms"},
     "objstore.middleware.signed.scope": {"Scope": "SignatureScope", "unsigned": "signature_denial"},
     "objstore.middleware.signed.tempurl": {"words": "word_list"},

@@ -7,7 +7,7 @@ and objects. Other requests pass through, by way of sharing.py, swift_tags.py an
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -19,17 +19,18 @@ from objstore.http.status import status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.s3.auth.authentication import Authentication, payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
+from objstore.s3.forms.upload import FormUpload
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import preflight, with_cors_headers
-from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import query_of
-from objstore.s3.protocol.target import bucket_of_host, is_bucket_name, is_reserved, target_of
-from objstore.s3.routes import check_headers, operation_of
+from objstore.s3.protocol.target import SUBRESOURCES, S3Target, bucket_of_host, is_bucket_name, is_reserved, target_of
+from objstore.s3.routes import check_headers, check_owner, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
 from objstore.s3.swift_subresources import SwiftSubresources
@@ -125,6 +126,11 @@ class S3:
             # The URL may be presigned, but its signature is for the request that follows the preflight.
             call = S3Call(self._app, environ, target, query, None, None, self._settings)
             return preflight(call, self._authentication.account_named(query))
+        if environ["REQUEST_METHOD"] == "POST" and _is_form_upload(environ, target, query):
+            assert target.bucket is not None
+            return FormUpload(self._app, environ, target.bucket, self._settings).respond(
+                self._authentication, self._clock
+            )
         if is_signed(environ):
             signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
             signed.key.identify(environ)
@@ -132,10 +138,14 @@ class S3:
         check_headers(environ)
         payload = payload_of(environ, signed)
         call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
-        expected = environ.get("HTTP_X_AMZ_EXPECTED_BUCKET_OWNER")
-        if expected is not None and target.bucket is not None and expected != call.owner:
-            raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")
+        check_owner(call)
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
+
+
+def _is_form_upload(environ: Environ, target: S3Target, query: Mapping[str, str]) -> bool:
+    """Returns whether a POST is a form for a bucket. Only the signature in the form's fields counts for it."""
+    is_for_bucket = target.bucket is not None and target.key is None and SUBRESOURCES.isdisjoint(query)
+    return is_for_bucket and is_form(environ.get("CONTENT_TYPE", ""))
 
 
 def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | None:

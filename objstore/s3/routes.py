@@ -104,3 +104,10 @@ def check_headers(environ: Environ) -> None:
         for key in sorted(_REFUSED_KEYS & environ.keys()):
             if environ[key] not in _DISABLED_VALUES:
                 raise not_implemented(_REFUSED[key])
+
+
+def check_owner(call: S3Call) -> None:
+    """Raises S3Error if the bucket does not belong to the account in x-amz-expected-bucket-owner."""
+    expected = call.environ.get("HTTP_X_AMZ_EXPECTED_BUCKET_OWNER")
+    if expected is not None and call.target.bucket is not None and expected != call.owner:
+        raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")

@@ -31,7 +31,8 @@ class S3Settings(Settings):
         "urls",
         SettingType(_urls_or_boolean, "urls, yes or no"),
         "Where to accept signature version 2, which covers less of a request than version 4. urls: only in presigned "
-        "URLs, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization header. no: nowhere.",
+        "URLs and forms, which boto3 and aws sign this way in us-east-1. yes: also in the Authorization header. no: "
+        "nowhere.",
     )
     allowable_clock_skew: int = setting(
         "900", number(1), "The maximum difference between a client's clock and the server's, in seconds."

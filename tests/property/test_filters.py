@@ -10,10 +10,11 @@ from hypothesis import strategies as st
 from objstore.core.info import AccountInfo, ContainerInfo
 from objstore.core.signatures import Signature
 from objstore.http.wsgi.environ import INFO
+from objstore.http.wsgi.form_data import FormError
 from objstore.middleware.bulk.archive import FORMATS, ArchiveError, members
 from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.middleware.catch_errors import CatchErrors, CatchErrorsSettings
-from objstore.middleware.signed.form_parser import Form, FormError
+from objstore.middleware.signed.form_parser import Form
 from objstore.middleware.signed.formpost import Formpost, FormpostSettings
 from objstore.middleware.signed.tempurl import Tempurl, TempurlSettings
 from objstore.middleware.signed.tempurl_signature import TempUrlParameters, parse_expiry

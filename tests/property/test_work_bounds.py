@@ -28,9 +28,10 @@ from objstore.http.protocol.head import HeadError, HeadLimits, parse_request
 from objstore.http.server.input import RequestInput
 from objstore.http.server.yielding import YieldingBody
 from objstore.http.transport.body_reader import BodyReader
+from objstore.http.wsgi.form_data import FormError
 from objstore.middleware.bulk.archive import ArchiveError, members
 from objstore.middleware.objects.slo import client_manifest
-from objstore.middleware.signed.form_parser import Form, FormError
+from objstore.middleware.signed.form_parser import Form
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3.auth.payload import AwsChunkedReader, Payload
 from objstore.s3.protocol import control_characters, cors_rules

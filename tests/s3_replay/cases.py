@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -18,7 +18,7 @@ _DEFAULT_TYPE = "binary/octet-stream"
 
 @dataclass(frozen=True, slots=True)
 class Auth:
-    """user None: anonymous. how: v4-header, v4-query, v2-header or none."""
+    """user None: anonymous. how: v4-header, v4-query, v2-header, post-policy or none."""
 
     user: str | None = "main"
     how: str = "v4-header"
@@ -28,13 +28,19 @@ class Auth:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """Every text may hold placeholders."""
+    """Every text may hold placeholders.
+
+    form: The parts of a POST upload, as (name, value) or (name, value, {"filename": …}). `body` is then its file.
+    policy: The form's policy document.
+    """
 
     method: str
     target: str
     headers: Mapping[str, str] = field(default_factory=dict)
     body: Any = ""
     auth: Auth = Auth()
+    form: Sequence[Sequence[Any]] = ()
+    policy: Mapping[str, Any] | None = None
 
     @property
     def waits(self) -> bool:
@@ -108,13 +114,16 @@ def parse_case(raw: Mapping[str, Any], area: str) -> Case:
 
 def _step(raw: Mapping[str, Any], *, guesses_types: bool) -> Step:
     request, auth = raw["request"], raw["request"].get("auth")
+    form = request.get("form", ())
     return Step(
         Request(
             request["method"],
             request["target"],
             request.get("headers", {}),
-            request.get("body", ""),
+            next((part[1] for part in form if part[0] == "file"), request.get("body", "")),
             Auth() if auth is None else _auth(auth),
+            form,
+            request.get("policy"),
         ),
         _expected(raw["response"], raw.get("aws", {}), guesses_types=guesses_types),
         float(raw.get("sleep", 0)),

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import time
 import tomllib
+from base64 import b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -14,6 +16,7 @@ from tests.replay.client import Answer, Outgoing, chunked, exchange, head_bytes
 from tests.replay.placeholders import UnknownPlaceholder, to_bytes
 from tests.replay.run import SETTLE_POLL_S, SETTLE_S, Result, StepResult
 from tests.replay.world import TargetError
+from tests.s3 import forms
 from tests.s3.signing import Signer, sha256
 from tests.s3_replay.cases import Auth, Case, Expected, Request, Step
 from tests.s3_replay.compare import differences, parsed
@@ -101,7 +104,7 @@ class Endpoint:
         elif "content-length" not in names and (body or request.method in ("PUT", "POST")):
             headers["Content-Length"] = str(len(body))
         auth = request.auth
-        if auth.user is not None and auth.how != "none":
+        if auth.user is not None and auth.how not in ("none", "post-policy"):
             signer = self.signer(auth.user)
             if auth.has_wrong_secret:
                 signer = replace(signer, secret=signer.secret + "?")
@@ -196,6 +199,19 @@ class _Conversation:
             time.sleep(SETTLE_POLL_S)
         return result
 
+    def _form(self, request: Request, file: bytes) -> bytes:
+        """Returns the body of a POST upload, with its policy encoded and signed."""
+        assert request.auth.user is not None
+        policy = b64encode(self._values.expand(json.dumps(request.policy)).encode()).decode()
+        signature = forms.signature_v2(self._endpoint.signer(request.auth.user).secret, policy)
+        computed = {"{policy}": policy, "{signature}": signature}
+        return forms.form_body(
+            (name, file, *(each["filename"] for each in more))
+            if name == "file"
+            else (name, computed.get(value) or self._values.expand(value))
+            for name, value, *more in request.form
+        )
+
     def _asked(self, number: int, step: Step, body: bytes) -> StepResult:
         request, values = step.request, self._values
         target = values.expand(request.target, is_encoded=True)
@@ -203,6 +219,8 @@ class _Conversation:
             name: values.expand(value, body, is_encoded=name.lower() == "x-amz-copy-source")
             for name, value in request.headers.items()
         }
+        if request.form:
+            headers["Content-Type"], body = forms.CONTENT_TYPE, self._form(request, body)
         outgoing = self._endpoint.signed(replace(request, target=target, headers=headers), body)
         answer = exchange(self._endpoint.address, outgoing)
         if request.method == "PUT" and answer.status == 200 and request.auth.user and target.count("/") == 1:

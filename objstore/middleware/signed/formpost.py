@@ -27,9 +27,10 @@ from objstore.core.signatures import DIGEST_BYTES, Signature, allowed_digests
 from objstore.http.status import HTTPStatus, is_success, reason, status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
+from objstore.http.wsgi.form_data import FormError, is_form
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import IteratorInput, call, child_environ
-from objstore.middleware.signed.form_parser import FileTooLarge, Form, FormError, FormFile, is_form, signed_message
+from objstore.middleware.signed.form_parser import FileTooLarge, Form, FormFile, signed_message
 from objstore.middleware.signed.scope import signature_denial, signed_scope
 from objstore.middleware.signed.tempurl import word_list
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
 from objstore.core.errors import InvalidName
-from objstore.core.names import quoted, text_of
+from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.s3.auth import sessions, signature_v2, signature_v4
 from objstore.s3.auth.payload import (
@@ -94,6 +94,24 @@ class Authentication:
         """Verifies an STS request together with its body, and returns the key that signed it. Raises S3Error."""
         claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service="sts")
         return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+
+    def signed_form(
+        self, claim: signature_v2.ClaimV2 | signature_v4.ClaimV4, policy: str, token: str | None, now_s: float
+    ) -> VerifiedSignature:
+        """Verifies the signature of a POST upload's policy. Raises S3Error."""
+        if isinstance(claim, signature_v4.ClaimV4):
+            if self._checks_region and claim.region != self._region:
+                raise S3Error("InvalidArgument", f"The region {claim.region!r} is wrong; expecting {self._region!r}.")
+            key = self._key(claim.key_id, token, now_s)
+            _compare(signature_v4.signature(key.secret, claim, policy), claim.signature, policy)
+            return VerifiedSignature(key, UNSIGNED, region=claim.region)
+        if not self._accepts_v2_urls:
+            raise S3Error(
+                "InvalidRequest", "Sign the form with AWS4-HMAC-SHA256. The setting allow_signature_v2 is no."
+            )
+        key = self._key(claim.key_id, token, now_s)
+        _compare(signature_v2.signature(key.secret, wsgi_of(policy)), claim.signature, policy)
+        return VerifiedSignature(key, UNSIGNED, version=signature_v2.VERSION)
 
     def account_named(self, query: Mapping[str, str]) -> str | None:
         """Returns the account whose key a presigned URL names. The signature is not verified, so this proves

@@ -149,7 +149,10 @@ class Payload:
 
     def read(self, size: int = -1) -> bytes:
         if self._chunks is None:
-            data = self._source.read(size)
+            try:
+                data = self._source.read(size)
+            except S3Error as error:
+                raise self._broken(error) from None
             self._hash_data(data)
             return data
         # One buffer serves all chunks, which may have one byte each.

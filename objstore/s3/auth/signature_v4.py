@@ -108,6 +108,11 @@ def claim_of_query(query: Mapping[str, str]) -> ClaimV4:
     )
 
 
+def claim_of_fields(credential: str, signature: str, stamp: str) -> ClaimV4:
+    """Parses the signature fields of a POST upload, given as WSGI strings. Raises S3Error."""
+    return _claim(credential, "", signature, stamp, None)
+
+
 def _claim(
     credential: str, signed_headers: str, signature: str, stamp: str, lifetime_s: int | None, service: str = "s3"
 ) -> ClaimV4:

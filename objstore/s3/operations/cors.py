@@ -99,13 +99,14 @@ def with_cors_headers(call: S3Call, operation: Callable[[S3Call], Response]) -> 
     try:
         response = operation(call)
     except S3Error as error:
-        error.headers |= _cors_headers(call)
+        error.headers |= cors_headers(call)
         raise
-    response.headers |= _cors_headers(call)
+    response.headers |= cors_headers(call)
     return response
 
 
-def _cors_headers(call: S3Call) -> dict[str, str]:
+def cors_headers(call: S3Call) -> dict[str, str]:
+    """Returns the CORS headers for the response to a request, which are none unless a rule allows its origin."""
     origin = call.header("origin")
     if not origin or call.target.bucket is None:
         return {}
