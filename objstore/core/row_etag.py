@@ -9,6 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+STORAGE_CLASS = "storage_class"
+"""The parameter with the S3 storage class of an object. It is absent for STANDARD."""
+
 
 def split(text: str) -> tuple[str, dict[str, str]]:
     """Returns the etag itself, and its parameters in order."""

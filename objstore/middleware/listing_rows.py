@@ -17,9 +17,13 @@ from objstore.http.wsgi.subrequest import SubResponse, call
 
 
 def rewrite_listing(
-    app: WSGIApp, environ: Environ, start_response: StartResponse, mark: bytes, change: Callable[[Row], None]
+    app: WSGIApp,
+    environ: Environ,
+    start_response: StartResponse,
+    mark: bytes | tuple[bytes, ...],
+    change: Callable[[Row], None],
 ) -> Iterable[bytes]:
-    """Forwards a container GET, and applies change() to each row if `mark` occurs anywhere in the body.
+    """Forwards a container GET, and applies change() to each row if a `mark` occurs anywhere in the body.
 
     If an inner filter has already parsed the rows, change() is always applied.
     """
@@ -32,7 +36,7 @@ def rewrite_listing(
         return response.body
     if not isinstance(response.body, ListingRows):
         body = response.read(LISTING_BYTES_MAX)
-        if mark not in body:
+        if not any(each in body for each in ((mark,) if isinstance(mark, bytes) else mark)):
             return _send(response, body, start_response)
         response.body = ListingRows(json.loads(body))
     rows = rows_of(response)

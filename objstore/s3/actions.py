@@ -39,13 +39,14 @@ _BUCKET_ACTIONS = {
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "versioning": "PutBucketVersioning",
+        "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
+        "website": "DeleteBucketWebsite",
     },
 }  # fmt: skip
 _READS = {

@@ -17,17 +17,22 @@ _logger = logging.getLogger("objstore.s3")
 
 def failure_response(environ: Environ, error: Exception) -> Response:
     """Returns the response to a request that raised this error. An unexpected error is logged."""
+    return _response(environ, s3_error_of(environ, error))
+
+
+def s3_error_of(environ: Environ, error: Exception) -> S3Error:
+    """Returns the error that the client is shown for an exception. An unexpected one is logged."""
     if isinstance(error, S3Error):
-        return _response(environ, error)
+        return error
     if isinstance(error, ClientDisconnected | ClientTooSlow):
-        return _response(environ, S3Error("RequestTimeout"))
+        return S3Error("RequestTimeout")
     if isinstance(error, BodyTooLarge):
-        return _response(environ, S3Error("EntityTooLarge"))
+        return S3Error("EntityTooLarge")
     if isinstance(error, BadRequest):
-        return _response(environ, S3Error("InvalidRequest", error.reason))
+        return S3Error("InvalidRequest", error.reason)
     where = environ["REQUEST_METHOD"], environ["PATH_INFO"]
     _logger.error("method=%s path=%r: unexpected error", *where, exc_info=error)
-    return _response(environ, S3Error("InternalError"))
+    return S3Error("InternalError")
 
 
 def _response(environ: Environ, error: S3Error) -> Response:

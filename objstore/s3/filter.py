@@ -3,12 +3,13 @@
 A request belongs to S3 if it has an S3 signature, a host name under storage_domain, or a path that begins with a bucket
 name. The filter executes it as subrequests to the rest of the pipeline, so both APIs see the same accounts, containers
 and objects. Other requests pass through, by way of sharing.py, swift_tags.py and swift_subresources.py.
+A host name under website_domain belongs to neither API, and website/endpoint.py handles all its requests.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
@@ -29,12 +30,14 @@ from objstore.s3.forms.upload import FormUpload
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import preflight, with_cors_headers
 from objstore.s3.protocol.query import query_of
-from objstore.s3.protocol.target import SUBRESOURCES, S3Target, bucket_of_host, is_bucket_name, is_reserved, target_of
+from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, is_reserved, target_of
 from objstore.s3.routes import check_headers, check_owner, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
 from objstore.s3.swift_subresources import SwiftSubresources
 from objstore.s3.swift_tags import SwiftTags
+from objstore.s3.website.endpoint import WebsiteRequest
+from objstore.s3.website.hosts import route_of_host
 
 _SWIFT_PREFIX = "/v1/"
 _SWIFT_HEADERS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
@@ -48,7 +51,10 @@ class S3:
         self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
         self._settings = settings
         self._clock = clock or SystemClock()
-        self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
+        domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
+        self._route_of_host = lru_cache(maxsize=256)(
+            partial(route_of_host, storage_domains=domains, website_domains=settings.website_domain)
+        )
         self.take_access_keys(())
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
@@ -58,7 +64,9 @@ class S3:
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         environ[keys.REGION] = self._settings.location
-        bucket = bucket_of_host(environ.get("HTTP_HOST", ""), self._domains)
+        bucket, is_website = self._route_of_host(environ.get("HTTP_HOST", ""))
+        if is_website:
+            return self._serve(environ, start_response, bucket, is_website=True)
         if is_signed(environ):
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
@@ -95,9 +103,14 @@ class S3:
         environ.update(original)
         return self._serve(environ, start_response, None)
 
-    def _serve(self, environ: Environ, start_response: StartResponse, bucket: str | None) -> Iterable[bytes]:
+    def _serve(
+        self, environ: Environ, start_response: StartResponse, bucket: str | None, *, is_website: bool = False
+    ) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
-        response = self._respond(environ, bucket)
+        if is_website and bucket is not None:
+            response = WebsiteRequest(self._app, environ, bucket, self._settings).respond()
+        else:
+            response = self._respond(environ, bucket)
         transaction = environ.get(keys.TRANSACTION_ID, "")
         headers = [(_shown_name(name), value) for name, value in response.headers.items()]
         headers += [("x-amz-request-id", transaction), ("x-amz-id-2", transaction)]

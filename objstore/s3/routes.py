@@ -30,6 +30,7 @@ from objstore.s3.operations.multipart import completion, parts, uploads
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import SUBRESOURCES as SUBRESOURCES
 from objstore.s3.protocol.target import S3Target
+from objstore.s3.website import operations as website
 
 Operation = Callable[[S3Call], Response]
 
@@ -51,13 +52,13 @@ TABLES: tuple[Mapping[tuple[str, str, str], Operation], ...] = (
     completion.OPERATIONS,
     tagging.OPERATIONS,
     unconfigured.OPERATIONS,
+    website.OPERATIONS,
 )
 _OPERATIONS = {route: operation for table in TABLES for route, operation in table.items()}
 
 _REFUSED = {
     "HTTP_X_AMZ_MFA": "multi-factor authentication",
     "HTTP_X_AMZ_RENAME_SOURCE": "RenameObject",
-    "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "website redirects of objects",
     "HTTP_X_AMZ_WRITE_OFFSET_BYTES": "appending to an object",
     **{
         f"HTTP_X_AMZ_{name}": "object lock"

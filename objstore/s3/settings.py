@@ -2,10 +2,25 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from objstore.config.settings import Settings, SettingType, boolean, names, number, setting, text
+from objstore.config.settings import SettingProblem, Settings, SettingType, boolean, names, number, setting, text
+
+_is_domain = re.compile(r"(?:[a-z0-9][a-z0-9-]{0,62}\.){0,20}[a-z][a-z0-9-]{0,62}").fullmatch
+
+
+def parse_domains(value: str) -> tuple[str, ...]:
+    """Returns the domains in a list, in lower case and without a wildcard label. Raises ValueError."""
+    domains = tuple(word.removeprefix("*.").strip(".") for word in value.lower().replace(",", " ").split())
+    for domain in domains:
+        if not _is_domain(domain):
+            raise ValueError(
+                f"{domain[:80]!r}: expected a domain such as sites.example.org, without a scheme or a port"
+            )
+    return domains
 
 
 def _urls_or_boolean(value: str) -> bool | Literal["urls"]:
@@ -22,6 +37,13 @@ class S3Settings(Settings):
         names,
         "Domains for virtual-hosted addressing. With s3.example.com, the host photos.s3.example.com is the bucket "
         "photos.",
+    )
+    website_domain: tuple[str, ...] = setting(
+        "s3-website.localhost",
+        SettingType(parse_domains, "domain names separated by commas"),
+        "Domains for the websites of buckets. With sites.example.org, the host blog.sites.example.org serves the "
+        "bucket blog, and the host sites.example.org serves the bucket of that name. The APIs are not available on "
+        "these hosts. An empty value disables websites.",
     )
     location: str = setting("us-east-1", text, "The region that is reported for all buckets.")
     check_region: bool = setting(
@@ -70,3 +92,8 @@ class S3Settings(Settings):
     multi_delete_concurrency: int = setting(
         "32", number(1, 100), "How many keys of a DeleteObjects request are deleted concurrently.", advanced=True
     )
+
+    def problems(self) -> Iterator[SettingProblem]:
+        for domain in self.storage_domain:
+            if domain.lower().strip(".") in self.website_domain:
+                yield SettingProblem("website_domain", domain, "a domain that is not also a storage_domain")

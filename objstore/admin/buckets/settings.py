@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from objstore.admin.buckets import encryption, public_access
+from objstore.admin.buckets import encryption, public_access, website
 from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
@@ -118,5 +118,15 @@ SETTINGS: tuple[BucketSetting[Any], ...] = (
         encryption.read_default,
         encryption.write_default,
         implied="on",
+    ),
+    BucketSetting(
+        "website",
+        "INDEX[,ERROR]|URL|off",
+        f"serve the public objects as a website with these documents (default: {website.INDEX}), or redirect to a URL",
+        website.parse_website,
+        website.read_website,
+        website.write_website,
+        website.describe_website,
+        implied=website.INDEX,
     ),
 )

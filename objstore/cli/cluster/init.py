@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
-from objstore.cli.cluster.options import owner_key, tls_options
+from objstore.cli.cluster.options import owner_key, tls_options, website_options
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.setup import console_file, first_node, linked_drives
@@ -38,6 +38,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_optional_directory(parser)
     add_plan_arguments(parser)
     tls_options.add_arguments(parser)
+    website_options.add_arguments(parser)
     node = parser.add_argument_group("first node of a multi-machine cluster (instead of all nodes on this machine)")
     node.add_argument("--zone", default="", help="this node's failure domain, a word such as z1; requires --drives")
     node.add_argument(
@@ -152,6 +153,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if arguments.console_port:
         console_file.make(directory, Fs(), arguments.console_port)
     tls_options.apply(directory, arguments)
+    website_options.apply(directory, arguments)
     if arguments.zone:
         return OK
     count, noun = (len(arguments.drives), "drive") if arguments.drives else (len(directory.node_names()), "node")

@@ -16,7 +16,7 @@ from objstore.admin.node_removal import mark_earlier_removals
 from objstore.cli.cluster import init, traffic
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
 from objstore.cli.cluster.banner import banner
-from objstore.cli.cluster.options import initial_buckets, log_options, owner_key, peers, tls_options
+from objstore.cli.cluster.options import initial_buckets, log_options, owner_key, peers, tls_options, website_options
 from objstore.cli.cluster.options.initial_buckets import BucketCreation, InitialBucket
 from objstore.cli.cluster.ring_changes import as_command_errors
 from objstore.cli.terminal import EX_CONFIG, OK, CommandError, Terminal
@@ -70,6 +70,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="create these buckets if they are missing; anyone may read and list a public one",
     )
     tls_options.add_arguments(parser)
+    website_options.add_arguments(parser)
     log_options.add_arguments(parser)
     init.add_plan_arguments(parser)
     peers.add_arguments(parser)
@@ -106,6 +107,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if has_console:
         _make_console(directory, arguments.console_port, terminal)
     tls_options.apply(directory, arguments)
+    website_options.apply(directory, arguments)
     shows_key = arguments.show_key or terminal.shows_secrets
 
     def greet() -> None:

@@ -22,7 +22,7 @@ from objstore.config.settings import Settings, number, reads, setting
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, is_true
 from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
-from objstore.core.row_etag import joined, split
+from objstore.core.row_etag import STORAGE_CLASS, joined, split
 from objstore.core.version_names import VERSION_ID, parse_version_name, with_id
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
@@ -59,7 +59,7 @@ _HOPS_MAX = 10
 """The limit on all hops, including the system's links, which do not count towards symloop_max."""
 _ROW_PARAMETERS = ("symlink_target", "symlink_target_account", "symlink_target_etag", "symlink_target_bytes")
 _SLO_SIZE = "x-object-sysmeta-slo-size"
-_LARGE_ETAGS = ("s3_etag", "slo_etag")
+_INHERITED_PARAMETERS = ("s3_etag", "slo_etag", STORAGE_CLASS)
 RowEtags = tuple[tuple[str, str], ...]
 """(name, value) of each ETag that the listing row of a large object has in addition to its MD5."""
 
@@ -301,14 +301,14 @@ class Symlink:
 
 
 def row_etags_of(headers: Mapping[str, str]) -> RowEtags:
-    """Returns the listing ETags of a static large object or of a link to one, or () for any other object."""
+    """Returns the row_etags() of an object or of a link to one, given its response headers."""
     return row_etags(headers.get(OVERRIDE_ETAG, ""))
 
 
 def row_etags(text: str) -> RowEtags:
-    """Returns the large-object ETags in the etag column of a listing row."""
+    """Returns the parameters of a listing row that a link's row repeats: large-object ETags and the storage class."""
     parameters = split(text)[1]
-    return tuple([(name, parameters[name]) for name in _LARGE_ETAGS if name in parameters])
+    return tuple([(name, parameters[name]) for name in _INHERITED_PARAMETERS if name in parameters])
 
 
 def store_link(environ: Environ, stored: dict[str, str], etags: RowEtags = ()) -> None:

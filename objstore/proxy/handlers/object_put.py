@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from objstore.core.errors import EtagMismatch
-from objstore.core.http.headers import title
+from objstore.core.http.headers import environ_key, title
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
@@ -37,7 +37,7 @@ from objstore.wire.object_read import CHANGED
 
 SMALL_PUT_BYTES = 65536
 _NO_FOOTERS: Mapping[str, str] = {}
-_ROW_ETAG = title(ROW_ETAG)
+_ROW_ETAG, _ROW_ETAG_KEY = title(ROW_ETAG), environ_key(ROW_ETAG)
 
 
 class ObjectPuts:
@@ -139,7 +139,7 @@ class ObjectPuts:
                 partial(self._changes.plan, change),
                 self._changes.headers(change),
                 length,
-                needs_footers=UPLOAD_FOOTERS in request.environ,
+                needs_footers=UPLOAD_FOOTERS in request.environ or request.environ.get(_ROW_ETAG_KEY, "")[:1] == ";",
                 is_strong=is_strong,
             )
             replies = [*upload.write.replies, *upload.write.ready_heads]
@@ -186,11 +186,10 @@ def _footers(request: Request, etag: str) -> Mapping[str, str]:
     if given and given != etag:
         raise EtagMismatch(given, etag)
     source = request.environ.get(UPLOAD_FOOTERS)
-    if source is None:
-        return _NO_FOOTERS
-    found: Mapping[str, str] = source.footers()
-    row_etag = found.get(_ROW_ETAG)
-    return found if row_etag is None else {**found, _ROW_ETAG: completed(row_etag, etag)}
+    found: Mapping[str, str] = _NO_FOOTERS if source is None else source.footers()
+    # A listing ETag that consists only of parameters is completed here, whether it is a footer or a header.
+    row_etag = found.get(_ROW_ETAG) or request.environ.get(_ROW_ETAG_KEY, "")
+    return {**found, _ROW_ETAG: completed(row_etag, etag)} if row_etag[:1] == ";" else found
 
 
 def _before_commit(request: Request) -> Response | None:

@@ -10,7 +10,7 @@ from objstore.http.wsgi.response import Response
 from objstore.s3 import encryption
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version
 from objstore.s3.operations.multipart.upload import MultipartUpload
-from objstore.s3.protocol import checksums, etags
+from objstore.s3.protocol import checksums, etags, storage_classes
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
@@ -41,7 +41,7 @@ def read(call: S3Call) -> Response:
     if "ObjectParts" in requested and UPLOAD_ID in inner:
         content.append(("ObjectParts", _parts(call, inner, etag, has_checksums=checksums.is_client_requested(stored))))
     if "StorageClass" in requested:
-        content.append(("StorageClass", "STANDARD"))
+        content.append(("StorageClass", storage_classes.of_object(inner)))
     if "ObjectSize" in requested:
         content.append(("ObjectSize", int(inner.get("content-length", "0"))))
     headers = {"content-type": "application/xml", "last-modified": modified(inner).http_date}

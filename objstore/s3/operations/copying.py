@@ -23,7 +23,7 @@ from objstore.s3.protocol import checksums, etags, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.metadata import stored_headers
+from objstore.s3.protocol.metadata import stored_headers, uninherited_headers
 from objstore.s3.protocol.times import conditional_read, document_time, modified
 from objstore.s3.sharing import claim_for_upload
 from objstore.wire.object_read import ETAG_IS_AT
@@ -106,8 +106,8 @@ def copy(call: S3Call) -> Response:
 
 
 def _changes_storage(call: S3Call) -> bool:
-    """Returns whether a copy has a storage class or an encryption of its own."""
-    if "HTTP_X_AMZ_STORAGE_CLASS" in call.environ or encryption.is_stated(call):
+    """Returns whether a copy has a storage class, a website redirect or an encryption of its own."""
+    if "HTTP_X_AMZ_STORAGE_CLASS" in call.environ or uninherited_headers(call.environ) or encryption.is_stated(call):
         return True
     return default_encryption(call.known_sysmeta) is not None
 
@@ -175,6 +175,7 @@ def _send_copy(
     """Copies the source, provided that it still has the ETag in found."""
     headers = stored_headers(call.environ) if replaces else {"CONTENT_TYPE": ""}
     headers |= new_object_headers(call) | encryption.of_new_object(call)
+    headers |= uninherited_headers(call.environ)
     headers["HTTP_X_COPY_FROM"] = quoted(f"{source.bucket}/{source.key}")
     headers["HTTP_X_COPY_FROM_ACCOUNT"] = quoted(source.account)
     headers["HTTP_IF_MATCH"] = found["etag"]

@@ -18,6 +18,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.listing_rows import ListingRows, Row, rows_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
+from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, element
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.rows import ObjectColumns, escaped_names, objects_of, plain_objects
@@ -87,7 +88,7 @@ def _marker_of(token: str) -> str:
 class ObjectPage:
     """One page of a listing: its objects and its common prefixes, each in order. The next page begins after `last`."""
 
-    __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_encoded", "encode")
+    __slots__ = ("objects", "prefixes", "last", "most", "is_truncated", "is_encoded", "encode", "classes")
 
     def __init__(self, listing: str | list[Row], most: int, *, is_encoded: bool) -> None:
         """Takes the first `most` rows of a listing, which is given as JSON or as rows. Raises ValueError."""
@@ -95,16 +96,20 @@ class ObjectPage:
         self.is_encoded = is_encoded
         self.encode: Encode = quoted if is_encoded else str
         self.prefixes: list[str] = []
+        self.classes: list[str] = []
         plain = plain_objects(listing) if isinstance(listing, str) else None
         if plain is not None:
             self.is_truncated = 0 < most < len(plain.names)
             self.objects = ObjectColumns(*[column[:most] for column in plain])
+            self.classes = [storage_classes.STANDARD] * len(self.objects.names)
             self.last = self.objects.names[-1] if most else ""
             return
         rows: list[Row] = json.loads(listing) if isinstance(listing, str) else listing
         self.is_truncated = 0 < most < len(rows)
         rows = rows[:most]
-        self.objects = objects_of([row for row in rows if "name" in row])
+        objects = [row for row in rows if "name" in row]
+        self.objects = objects_of(objects)
+        self.classes = [storage_classes.of_row(row) for row in objects]
         self.prefixes = [row["subdir"] for row in rows if "subdir" in row]
         self.last = str(rows[-1].get("name") or rows[-1].get("subdir")) if rows else ""
 
@@ -142,12 +147,13 @@ class ObjectPage:
         sizes, etags, names, modified = self.objects
         contents = [
             f"<Contents><Key>{name}</Key><LastModified>{moment}</LastModified><ETag>&quot;{etag}&quot;</ETag>"
-            f"<Size>{size}</Size>{shown}<StorageClass>STANDARD</StorageClass></Contents>"
-            for size, etag, name, moment in zip(
+            f"<Size>{size}</Size>{shown}<StorageClass>{storage_class}</StorageClass></Contents>"
+            for size, etag, name, moment, storage_class in zip(
                 sizes,
                 etags,
                 escaped_names(names, is_encoded=self.is_encoded),
                 [document_time(text) for text in modified],
+                self.classes,
                 strict=True,
             )
         ]

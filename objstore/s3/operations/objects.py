@@ -21,10 +21,10 @@ from objstore.s3.conditions import WriteCondition
 from objstore.s3.expiration import expiration_of_read, expiration_of_write
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import MultipartUpload
-from objstore.s3.protocol import checksums, etags, tags
+from objstore.s3.protocol import checksums, etags, storage_classes, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.metadata import s3_response_headers, stored_headers
+from objstore.s3.protocol.metadata import s3_response_headers, stored_headers, uninherited_headers
 from objstore.s3.protocol.times import conditional_read, modified
 from objstore.s3.sharing import claim_for_upload
 
@@ -40,7 +40,6 @@ _OVERRIDES = {
     )
 }
 _DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE")
-_CLASSES = ("", "STANDARD")
 
 
 def read(call: S3Call) -> Response:
@@ -74,6 +73,8 @@ def read(call: S3Call) -> Response:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     if response.status != HTTPStatus.NOT_MODIFIED:
         headers.update(expiration_of_read(call, inner))
+    if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
+        headers["x-amz-restore"] = 'ongoing-request="false"'
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
     if inner.get(TAGS_HEADER):
@@ -130,9 +131,8 @@ def _only_part(number: str, response: SubResponse, headers: dict[str, str]) -> i
 
 
 def check_storage_class(call: S3Call) -> None:
-    """Raises S3Error for a storage class other than STANDARD."""
-    if call.environ.get("HTTP_X_AMZ_STORAGE_CLASS", "") not in _CLASSES:
-        raise S3Error("InvalidStorageClass")
+    """Raises S3Error for an unknown storage class."""
+    storage_classes.requested(call.environ)
 
 
 def put(call: S3Call) -> Response:
@@ -146,6 +146,7 @@ def put(call: S3Call) -> Response:
         condition.check()
     headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
     headers.update(encryption.of_new_object(call))
+    headers.update(uninherited_headers(call.environ))
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5

@@ -18,7 +18,6 @@ from objstore.s3.protocol.errors import S3Error
 _ERRORS = {
     "object-lock": "ObjectLockConfigurationNotFoundError",
     "replication": "ReplicationConfigurationNotFoundError",
-    "website": "NoSuchWebsiteConfiguration",
 }
 _DOCUMENTS: dict[str, tuple[str, Content]] = {
     "abac": ("AbacStatus", [("Status", "Disabled")]),

@@ -15,6 +15,7 @@ from objstore.http.wsgi.listing_rows import Row, rows_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.operations.listings import common_prefix, is_url_encoded, limit_of
+from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import HEAD, NAMESPACE, Content, document, element, escaped, parsed, text_in
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.etags import etag_of_row
@@ -163,7 +164,7 @@ def _shown(rows: list[Row], owner: str, *, is_encoded: bool) -> str:
         else:
             versions.append(
                 f"<Version>{common}<ETag>&quot;{etag_of_row(row)}&quot;</ETag><Size>{row['bytes']}</Size>"
-                "<StorageClass>STANDARD</StorageClass></Version>"
+                f"<StorageClass>{storage_classes.of_row(row)}</StorageClass></Version>"
             )
     return "".join(versions + prefixes)
 

@@ -11,12 +11,17 @@ from functools import lru_cache
 from typing import Any
 
 from objstore.core.encryption import ENCRYPTION
-from objstore.core.http.headers import UNDERSCORE
+from objstore.core.http.headers import UNDERSCORE, environ_key
+from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.errors import S3Error
 
 DEFAULT_TYPE = "binary/octet-stream"
 METADATA_BYTES_MAX = 2048
 """The limit for all names and values together."""
+REDIRECT_LOCATION = "x-amz-website-redirect-location"
+_STORED_REDIRECT = "x-object-sysmeta-objstore-website-redirect"
+_REDIRECT_KEY, _CLASS_KEY = environ_key(REDIRECT_LOCATION), environ_key(storage_classes.HEADER)
+_RENAMED = {_STORED_REDIRECT: REDIRECT_LOCATION, storage_classes.STORED: storage_classes.HEADER}
 _S3, _SWIFT = "HTTP_X_AMZ_META_", "HTTP_X_OBJECT_META_"
 _PLAIN = ("HTTP_CACHE_CONTROL", "HTTP_CONTENT_DISPOSITION", "HTTP_CONTENT_LANGUAGE", "HTTP_EXPIRES")
 _SHOWN = frozenset(
@@ -71,6 +76,22 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
     return found
 
 
+def uninherited_headers(environ: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the environ keys that store a new object's storage class and website redirect. Raises S3Error.
+
+    A copy never takes these from its source.
+    """
+    found = storage_classes.of_upload(environ) if _CLASS_KEY in environ else {}
+    location = environ.get(_REDIRECT_KEY)
+    if location:
+        if not location.startswith(("/", "http://", "https://")):
+            raise S3Error("InvalidRedirectLocation")
+        if len(location) > METADATA_BYTES_MAX:
+            raise S3Error("InvalidRedirectLocation", f"{REDIRECT_LOCATION} is longer than {METADATA_BYTES_MAX} bytes.")
+        found[environ_key(_STORED_REDIRECT)] = location
+    return found
+
+
 def repeated_headers(headers: Mapping[str, str]) -> dict[str, str]:
     """Returns the headers that a Swift API POST must repeat so that the object keeps them.
 
@@ -93,4 +114,4 @@ def _shown_name(name: str) -> str:
     """Returns the S3 name of a header, or '' if the header is not shown."""
     if name.startswith(_META):
         return f"x-amz-meta-{name[len(_META) :].replace('=5f', '_')}"
-    return name if name in _SHOWN else ""
+    return name if name in _SHOWN else _RENAMED.get(name, "")

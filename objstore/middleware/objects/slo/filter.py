@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import is_true
+from objstore.core.row_etag import STORAGE_CLASS
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
@@ -27,6 +28,7 @@ from objstore.middleware.objects.slo.read import SloRead
 from objstore.middleware.objects.slo.settings import SEGMENT_BYTES_MIN, SloSettings
 from objstore.middleware.objects.uploads.buckets import BucketUploads
 
+_ROW_MARKS = (b"slo_etag=", f"{STORAGE_CLASS}=".encode())
 _FLAG_KEY = "HTTP_X_STATIC_LARGE_OBJECT"
 
 
@@ -46,7 +48,7 @@ class Slo:
             if path is not None and path.obj is not None:
                 return self._read(environ, start_response, path)
             if path is not None and path.container is not None and method == "GET":
-                return rewrite_listing(self._app, environ, start_response, b"slo_etag=", _show_etag)
+                return rewrite_listing(self._app, environ, start_response, _ROW_MARKS, _show_etag)
         elif method in ("PUT", "POST", "DELETE"):
             if _FLAG_KEY in environ and method != "DELETE":
                 why = "Clients cannot set X-Static-Large-Object. PUT a manifest with ?multipart-manifest=put."
@@ -72,9 +74,12 @@ class Slo:
 
 
 def _show_etag(row: Row) -> None:
-    """Moves the large-object ETags of a row to their own keys, in quotes. Older rows are stored with the quotes."""
-    for name, value in pop_parameters(row, ("slo_etag", "s3_etag")).items():
-        row[name] = '"{}"'.format(value.strip('"'))
+    """Moves the large-object ETags and the S3 storage class of a row to their own keys.
+
+    The ETags get quotes. Older rows are stored with the quotes.
+    """
+    for name, value in pop_parameters(row, ("slo_etag", "s3_etag", STORAGE_CLASS)).items():
+        row[name] = value if name == STORAGE_CLASS else '"{}"'.format(value.strip('"'))
 
 
 @reads(SloSettings)

@@ -19,6 +19,7 @@ from xml.etree.ElementTree import Element
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.headers import environ_key
 from objstore.core.names import quoted, text_of
+from objstore.core.row_etag import joined
 from objstore.core.uploads import KEY, PART_NUMBER_MAX, PARTS, S3_ETAG, UPLOAD_ID, UploadState, upload_name
 from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus
@@ -35,7 +36,7 @@ from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.policy_values import STORED as POLICY_VALUES
 from objstore.s3.operations.multipart.policy_values import continued_upload
 from objstore.s3.operations.multipart.upload import KIND, MultipartUpload, UploadedPart, kind_of
-from objstore.s3.protocol import checksums
+from objstore.s3.protocol import checksums, storage_classes
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
@@ -216,7 +217,8 @@ def _store_object(
     headers[environ_key(_ROW_SIZE)] = "0"
     headers[environ_key(UPLOAD_ID)] = upload.id
     headers[environ_key(S3_ETAG)] = result.etag
-    headers[environ_key(ROW_ETAG)] = f"; s3_etag={result.etag}"
+    listed_class = storage_classes.row_parameters(storage_classes.of_object(upload_headers))
+    headers[environ_key(ROW_ETAG)] = joined("", {"s3_etag": result.etag, **listed_class})
     if result.checksum is not None:
         headers[checksums.STORED_KEY] = result.checksum.stored + ("" if result.is_chosen else checksums.NOT_CHOSEN)
     if len(segments) > PARTS_PER_MANIFEST:

@@ -14,6 +14,7 @@ from objstore.http.wsgi.environ import HiddenTarget
 from objstore.s3.call import S3Call
 from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, UploadAccounts, rows_of
+from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import Content
 
 _SWIFTS_MARKER = re.compile(r"(.+)/([A-Za-z0-9_=-]{48})", re.DOTALL).fullmatch
@@ -29,6 +30,7 @@ class OpenUpload(NamedTuple):
     modified: str = ""
     kind: ChecksumKind | None = None
     parties: UploadAccounts = UploadAccounts()
+    storage_class: str = storage_classes.STANDARD
 
 
 def own_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) -> Iterator[OpenUpload]:
@@ -47,6 +49,7 @@ def own_uploads(call: S3Call, prefix: str, key_marker: str, upload_marker: str) 
                     row["last_modified"],
                     ChecksumKind.load(kind),
                     UploadAccounts.load(row["hash"]),
+                    storage_classes.of_row(row),
                 )
         if not rows:
             return

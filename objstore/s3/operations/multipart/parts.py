@@ -24,7 +24,7 @@ from objstore.s3.operations.multipart.checksum_kind import ChecksumKind
 from objstore.s3.operations.multipart.open_uploads import kind_elements
 from objstore.s3.operations.multipart.policy_values import continued_upload
 from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, MultipartUpload, UploadAccounts, kind_of
-from objstore.s3.protocol import checksums
+from objstore.s3.protocol import checksums, storage_classes
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
@@ -193,7 +193,7 @@ def list_parts(call: S3Call) -> Response:
         ("Key", call.key),
         ("UploadId", upload.id),
         *UploadAccounts.load(upload_headers.get(KIND, "")).elements(call.owner),
-        ("StorageClass", "STANDARD"),
+        ("StorageClass", storage_classes.of_object(upload_headers)),
         ("PartNumberMarker", marker),
         ("NextPartNumberMarker", shown[-1].number if shown else marker),
         ("MaxParts", limit),

@@ -31,10 +31,9 @@ from objstore.s3.operations.multipart.open_uploads import (
     uploads_created_by_swift,
 )
 from objstore.s3.operations.multipart.upload import CHECKSUM_PARAMETER, KIND, MultipartUpload, UploadAccounts
-from objstore.s3.operations.objects import check_storage_class
-from objstore.s3.protocol import tags
+from objstore.s3.protocol import storage_classes, tags
 from objstore.s3.protocol.documents import Content, document
-from objstore.s3.protocol.metadata import stored_headers
+from objstore.s3.protocol.metadata import stored_headers, uninherited_headers
 from objstore.s3.protocol.times import document_time
 from objstore.s3.sharing import claim_for_upload
 from objstore.wire.container_update import ROW_ETAG
@@ -46,15 +45,17 @@ _UPLOADS_MAX = 1000
 
 
 def create(call: S3Call) -> Response:
-    check_storage_class(call)
+    listed_class = storage_classes.row_parameters(storage_classes.requested(call.environ))
     kind = ChecksumKind.of_request(call.environ)
     upload = MultipartUpload(call, new_id(SystemClock().now(), os.urandom(8)))
     headers = policy_values.stored_headers(call)
     headers |= stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
-    headers |= encryption.of_new_object(call)
+    headers |= encryption.of_new_object(call) | uninherited_headers(call.environ)
     parties = _parties(call, headers).parameters
     headers[environ_key(KIND)] = joined(kind.stored, parties)
-    headers[_ROW_ETAG] = joined(_EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties})
+    headers[_ROW_ETAG] = joined(
+        _EMPTY_ETAG, {CHECKSUM_PARAMETER: kind.stored.replace("; ", "/"), **parties, **listed_class}
+    )
     response = call.forward("PUT", headers=headers, facts=upload.place(upload.name))
     if not response.is_success:
         raise call.failure(response)
@@ -111,7 +112,7 @@ def _element(call: S3Call, upload: OpenUpload, key: str) -> Content:
         ("Key", key),
         ("UploadId", upload.upload),
         *upload.parties.elements(call.owner),
-        ("StorageClass", "STANDARD"),
+        ("StorageClass", upload.storage_class),
         ("Initiated", document_time(upload.modified)),
         *kind_elements(upload.kind),
     ]

@@ -1,0 +1,1 @@
+"""Buckets as websites: their configuration, its operations, and the endpoint that serves visitors."""
