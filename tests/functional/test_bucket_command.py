@@ -47,7 +47,7 @@ def bucket(commands):
 
 def test_settings_apply_to_s3_clients(commands, s3, bucket):
     shown = json.loads(commands.ok("bucket", "create", bucket, "--quota", "1 KiB", "--versioning", "--json"))
-    settings = {"quota": 1024, "versioning": "on", "public": "no", "encryption": "off"}
+    settings = {"quota": 1024, "versioning": "on", "public": "no", "encryption": "off", "website": None}
     assert shown == {"name": bucket, "objects": 0, "bytes": 0, **settings}
     assert bucket in [row["name"] for row in json.loads(commands.ok("bucket", "list", "--json"))]
     assert b"BucketAlreadyExists" in s3("PUT", f"/{bucket}", user="stranger")[1]
@@ -64,6 +64,21 @@ def test_the_default_encryption_is_set_and_removed(commands, s3, bucket):
         assert json.loads(commands.ok("bucket", "set", bucket, "--encryption", value, "--json"))["encryption"] == shown
         assert s3("GET", f"/{bucket}?encryption")[0] == (404 if shown == "off" else 200)
     assert "The key 'absent' does not exist" in str(commands("bucket", "set", bucket, "--encryption", "kms:absent"))
+
+
+def test_website_is_set_redirected_and_removed(commands, s3, bucket):
+    def website(*value):
+        return json.loads(commands.ok("bucket", "set", bucket, "--json", "--website", *value))["website"]
+
+    rules = "<RoutingRules><RoutingRule><Redirect><Protocol>https</Protocol></Redirect></RoutingRule></RoutingRules>"
+    index = "<IndexDocument><Suffix>a</Suffix></IndexDocument>"
+    s3("PUT", f"/{bucket}?website", f"<WebsiteConfiguration>{index}{rules}</WebsiteConfiguration>".encode())
+    assert website().items() >= {"index": "index.html", "error": None, "rules": 1}.items()
+    assert website(" home.html, 404.html").items() >= {"index": "home.html", "error": "404.html"}.items()
+    assert f"website     http://{bucket}.s3-website.localhost:" in commands.ok("bucket", "show", bucket)
+    assert website("https://example.org/").items() >= {"index": None, "redirect": "https://example.org"}.items()
+    assert website("OFF") is None
+    assert "without a slash" in commands("bucket", "set", bucket, "--website", "a/index.html")[2]
 
 
 def test_public_levels_replace_other_public_grants_and_keep_private_ones(commands, s3, bucket):

@@ -132,8 +132,7 @@ _HEADERS: Mapping[str, Mapping[str, str]] = {
     "conditional writes (`If-Match`, `If-None-Match`)": {"if-none-match": '"x"'},
     "checksums CRC32, CRC32C, CRC64NVME, SHA-1, SHA-256": {"x-amz-checksum-crc32": "y/Q5Jg=="},
     "checksums MD5, SHA-512, XXHash": {"x-amz-checksum-xxhash64": "AAAAAAAAAAA="},
-    "storage class STANDARD": {"x-amz-storage-class": "STANDARD"},
-    "other storage classes": {"x-amz-storage-class": "GLACIER"},
+    "storage classes": {"x-amz-storage-class": "GLACIER"},
     "encryption with the root key (SSE-S3)": {"x-amz-server-side-encryption": "AES256"},
     "encryption with a named key (SSE-KMS)": {"x-amz-server-side-encryption": "aws:kms"},
     "encryption with the client's key (SSE-C)": {

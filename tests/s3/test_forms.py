@@ -1,7 +1,6 @@
 """POST uploads from HTML forms."""
 
 import hashlib
-import json
 import zlib
 from base64 import b64encode
 from dataclasses import replace
@@ -10,8 +9,8 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 
 from tests.s3 import encryption
+from tests.s3.bucket_settings import allow_origin, put_policy
 from tests.s3.forms import CONTENT_TYPE, form_body, post, signed_fields
-from tests.s3.test_cors import rule, rules
 from tests.s3.test_sessions import temporary
 
 pytestmark = pytest.mark.cluster
@@ -31,12 +30,6 @@ def form(main, bucket, name):
     return lambda fields=(), *more, **how: signed_fields(
         main.signer, bucket, {"key": name, **dict(fields)}, more, **how
     )
-
-
-def put_policy(main, bucket, **statement):
-    statement = {"Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket[1:]}/*"} | statement
-    policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]}).encode()
-    assert main.put(f"{bucket}?policy", policy).status in (200, 204)
 
 
 @pytest.mark.parametrize("version", [2, 4])
@@ -263,7 +256,7 @@ def test_bucket_policy_can_deny_forms(main, empty_bucket):
 
 
 def test_successes_and_errors_have_cors_headers(main, empty_bucket):
-    main.put(f"{empty_bucket}?cors", rules(rule("https://app.example", "POST")))
+    allow_origin(main, empty_bucket, "https://app.example", "POST")
     fields = signed_fields(main.signer, empty_bucket, {"key": "a"}, [["content-length-range", 0, 100_000]])
     origin = {"origin": "https://app.example"}
     responses = [

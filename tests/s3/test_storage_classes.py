@@ -5,8 +5,8 @@ import hashlib
 import pytest
 
 from tests.s3 import encryption
+from tests.s3.bucket_settings import put_policy
 from tests.s3.forms import post, signed_fields
-from tests.s3.test_forms import put_policy
 
 pytestmark = pytest.mark.cluster
 

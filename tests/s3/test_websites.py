@@ -4,20 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from tests.s3.bucket_settings import ERROR, INDEX, allow_origin, elements, put_policy, put_website
 from tests.s3.differences import minio_differs
-from tests.s3.test_cors import rule, rules
-from tests.s3.test_forms import put_policy
 
 pytestmark = [pytest.mark.cluster, minio_differs("", "MinIO serves no websites. The API reference describes them.")]
 
 REDIRECT = "x-amz-website-redirect-location"
-INDEX = "<IndexDocument><Suffix>index.html</Suffix></IndexDocument>"
-ERROR = "<ErrorDocument><Key>error.html</Key></ErrorDocument>"
 ELSEWHERE = "<RedirectAllRequestsTo><HostName>b.example</HostName><Protocol>https</Protocol></RedirectAllRequestsTo>"
-
-
-def elements(**values):
-    return "".join(f"<{name}>{value}</{name}>" for name, value in values.items())
 
 
 def routing(redirect, **condition):
@@ -25,10 +18,6 @@ def routing(redirect, **condition):
         RoutingRule=(elements(Condition=elements(**condition)) if condition else "")
         + elements(Redirect=elements(**redirect))
     )
-
-
-def configure(client, bucket, content):
-    return client.put(f"{bucket}?website", elements(WebsiteConfiguration=content).encode())
 
 
 def visitor_of(client, bucket):
@@ -59,13 +48,13 @@ def visitor(main, nobody, bucket):
         main.put(f"{bucket}/{name}", name.encode(), {"x-amz-acl": "public-read", "content-type": "text/html"})
     main.put(f"{bucket}/private.html", b"private", {REDIRECT: "/secret"})
     main.put(f"{bucket}/moved", b"x", {"x-amz-acl": "public-read", REDIRECT: "https://b.example/a b"})
-    configure(main, bucket, INDEX + ERROR + RULES)
+    put_website(main, bucket, INDEX + ERROR + RULES)
     return visitor_of(nobody, bucket)
 
 
 @pytest.mark.parametrize("content", [INDEX, INDEX + ERROR + RULES, ELSEWHERE], ids=["index", "rules", "redirect"])
 def test_configuration_is_returned_until_it_is_deleted(main, nobody, empty_bucket, content):
-    assert configure(main, empty_bucket, content).status == 200
+    assert put_website(main, empty_bucket, content).status == 200
     assert main.get(empty_bucket, website="").body.decode().endswith(f">{content}</WebsiteConfiguration>")
     assert main.delete(f"{empty_bucket}?website").status == 204
     assert main.get(empty_bucket, website="").code == "NoSuchWebsiteConfiguration"
@@ -97,14 +86,14 @@ INVALID = {
 @pytest.mark.parametrize("case", INVALID)
 def test_invalid_configuration_is_refused(main, bucket, case):
     content, code = INVALID[case]
-    response = configure(main, bucket, content)
+    response = put_website(main, bucket, content)
     assert (response.status, response.code) == (400, code)
 
 
 def test_each_operation_needs_its_own_permission(main, alt, empty_bucket):
     def statuses():
         responses = (
-            configure(alt, empty_bucket, INDEX),
+            put_website(alt, empty_bucket, INDEX),
             alt.get(empty_bucket, website=""),
             alt.delete(f"{empty_bucket}?website"),
         )
@@ -157,7 +146,7 @@ def test_redirects(visitor, target, status, location):
 
 
 def test_all_requests_can_be_redirected(main, nobody, empty_bucket):
-    configure(main, empty_bucket, ELSEWHERE)
+    put_website(main, empty_bucket, ELSEWHERE)
     response = visitor_of(nobody, empty_bucket).get("/a/b?c=d")
     assert (response.status, response.headers["location"]) == (301, "https://b.example/a/b?c=d")
 
@@ -171,7 +160,7 @@ def test_conditions_and_ranges_apply_to_the_page_but_not_to_the_error_document(v
 def test_website_grants_no_access_by_itself(main, nobody, empty_bucket):
     for name in ("index.html", "error.html", "docs/index.html"):
         main.put(f"{empty_bucket}/{name}", b"private")
-    configure(main, empty_bucket, INDEX + ERROR)
+    put_website(main, empty_bucket, INDEX + ERROR)
     visitor = visitor_of(nobody, empty_bucket)
     for response in map(visitor.get, ("/", "/docs", "/missing")):
         assert (response.status, b"private" in response.body) == (403, False)
@@ -189,7 +178,7 @@ def test_credentials_have_no_effect_on_a_website(main, bucket, visitor):
 
 def test_error_page_escapes_the_key(main, nobody, empty_bucket):
     main.put(f"{empty_bucket}?acl", headers={"x-amz-acl": "public-read"})
-    configure(main, empty_bucket, INDEX + ERROR)
+    put_website(main, empty_bucket, INDEX + ERROR)
     response = visitor_of(nobody, empty_bucket).get("/%3Cscript%3E")
     assert (response.status, response.headers["content-type"]) == (404, "text/html; charset=utf-8")
     assert b"Key: &lt;script&gt;" in response.body
@@ -200,7 +189,7 @@ def test_unknown_bucket_has_no_website(nobody):
 
 
 def test_cors_rules_apply(main, bucket, visitor):
-    main.put(f"{bucket}?cors", rules(rule("https://app.example", "GET")))
+    allow_origin(main, bucket, "https://app.example", "GET")
     headers = {"origin": "https://app.example", "access-control-request-method": "GET"}
     for method in ("GET", "OPTIONS"):
         assert visitor.ask(method, "/", b"", headers).headers["access-control-allow-origin"] == "https://app.example"

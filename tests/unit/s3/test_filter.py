@@ -122,7 +122,7 @@ def test_nothing_is_asked_of_the_pipeline_before_the_signature_holds(change, sta
     ("method", "target"),
     [
         ("PUT", "/photos?replication"),
-        ("DELETE", "/photos?website"),
+        ("DELETE", "/photos?replication"),
         ("PUT", "/photos/a?retention"),
         ("DELETE", "/photos/a?legal-hold"),
         ("POST", "/photos/a?select&select-type=2"),

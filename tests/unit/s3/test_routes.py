@@ -46,7 +46,7 @@ def test_no_operation_is_taken_for_the_one_without_its_subresource(method, level
 @pytest.mark.parametrize(
     "name",
     "accelerate analytics intelligent-tiering inventory logging metrics notification object-lock "
-    "replication requestPayment website".split(),
+    "replication requestPayment".split(),
 )
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])
 def test_a_setting_that_cannot_be_made_is_refused(method, name):
@@ -63,7 +63,6 @@ def test_a_setting_that_cannot_be_made_is_refused(method, name):
         ("x-amz-object-lock-retain-until-date", "2030-01-01T00:00:00Z"),
         ("x-amz-object-lock-legal-hold", "ON"),
         ("x-amz-bucket-object-lock-enabled", "true"),
-        ("x-amz-website-redirect-location", "/other"),
         ("x-amz-write-offset-bytes", "5"),
         ("x-amz-mfa", "serial 123456"),
     ],

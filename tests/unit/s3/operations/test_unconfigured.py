@@ -11,7 +11,6 @@ from tests.support.s3_calls import STRANGER, make_call
 ERRORS = {
     "object-lock": "ObjectLockConfigurationNotFoundError",
     "replication": "ReplicationConfigurationNotFoundError",
-    "website": "NoSuchWebsiteConfiguration",
 }
 DOCUMENTS = {
     "abac": b"<Status>Disabled</Status>",
@@ -58,4 +57,4 @@ def test_who_may_not_ask_is_told_nothing(name):
 
 def test_a_bucket_that_is_not_there_has_no_settings():
     with pytest.raises(S3Error, match="NoSuchBucket"):
-        ask("website", bucket="elsewhere")
+        ask("replication", bucket="elsewhere")
