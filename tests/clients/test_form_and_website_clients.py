@@ -14,7 +14,8 @@ from tests.clients import s3
 from tests.clients.drivers import ADMIN, COMMAND_S, Command
 from tests.clients.machine import MC
 from tests.clients.tools import from_conda_forge, python_with
-from tests.s3.forms import CONTENT_TYPE, form_body, signed_fields
+from tests.s3.client import Client
+from tests.s3.forms import CONTENT_TYPE, form_body, post, signed_fields
 from tests.s3.signing import Signer
 
 pytestmark = pytest.mark.long
@@ -51,8 +52,8 @@ def curl(*arguments):
 
 
 def visit(cluster, host, path="/"):
-    status, headers, body = cluster.raw_request("GET", path, headers={"Host": host})
-    return status, headers.get("location", body.decode())
+    response = Client(cluster.address, None, host).get(path)
+    return response.status, response.headers.get("location", response.body.decode())
 
 
 def test_forms_of_boto3_and_minio_upload_into_a_container_of_the_swift_api(cluster, tmp_path):
@@ -92,6 +93,14 @@ def test_large_form_is_streamed_in_bounded_memory(cluster):
     assert (response.status, response.headers["etag"]) == (204, f'"{md5.hexdigest()}"')
     assert peak_bytes() - before < 32 << 20
     cluster.request("DELETE", "/large-forms/a")
+
+
+def test_streamed_form_cannot_exceed_a_quota(cluster):
+    cluster.request("PUT", "/limited", headers={"X-Container-Meta-Quota-Bytes": "100000"})
+    fields = signed_fields(Signer(ADMIN, cluster.key(ADMIN)), "/limited", {"key": "a"})
+    response = post(Client(cluster.address, None), "/limited", fields, bytes(500_000))
+    assert (response.code, b"quota" in response.body) == ("EntityTooLarge", True)
+    assert cluster.request("HEAD", "/limited/a")[0] == 404
 
 
 def test_aws_and_s3cmd_configure_a_website(cluster, tmp_path):

@@ -78,7 +78,8 @@ def test_website_is_set_redirected_and_removed(commands, s3, bucket):
     assert f"website     http://{bucket}.s3-website.localhost:" in commands.ok("bucket", "show", bucket)
     assert website("https://example.org/").items() >= {"index": None, "redirect": "https://example.org"}.items()
     assert website("OFF") is None
-    assert "without a slash" in commands("bucket", "set", bucket, "--website", "a/index.html")[2]
+    with pytest.raises(SystemExit):
+        website("a/index.html")
 
 
 def test_public_levels_replace_other_public_grants_and_keep_private_ones(commands, s3, bucket):

@@ -15,7 +15,7 @@ def test_only_the_operators_domains_serve_websites(tmp_path):
     with Cluster(tmp_path / "c", nodes=1, replicas=1, options=options) as cluster:
 
         def visit(host, path="/"):
-            return cluster.raw_request("GET", path, headers={"Host": host, "X-Auth-Token": cluster.token()})[2]
+            return Client(cluster.address, None, host).get(path, {"X-Auth-Token": cluster.token()}).body
 
         s3 = Client(cluster.address, Signer("admin:admin", cluster.key()))
         for name in ("blog", "www.example.org", "api.example.org"):

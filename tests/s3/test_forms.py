@@ -10,6 +10,7 @@ import pytest
 
 from tests.s3 import encryption
 from tests.s3.bucket_settings import allow_origin, put_policy
+from tests.s3.differences import minio_differs
 from tests.s3.forms import CONTENT_TYPE, form_body, post, signed_fields
 from tests.s3.test_sessions import temporary
 
@@ -61,6 +62,7 @@ def test_fields_become_headers_and_tags(main, bucket, key, form):
     assert main.get(key, tagging="").texts("TagSet/Tag/*") == ["a b", "c+d"]
 
 
+@minio_differs("Error", "MinIO has no object ACLs. The API reference describes the field.")
 def test_acl_field_makes_the_object_public(nobody, bucket, key, form):
     assert post(nobody, bucket, form({"acl": "public-read"})).status == 204
     assert nobody.get(key).body == b"content"
@@ -83,6 +85,7 @@ def test_headers_of_the_post_are_not_applied(main, nobody, bucket, key, form):
 
 @SIZES
 @pytest.mark.parametrize("mode", ["sse-s3", "sse-kms", "sse-c"])
+@minio_differs("Error", "MinIO reads SSE-C objects only over TLS, even on loopback.", cases="sse-c")
 def test_encryption_fields_are_applied(main, bucket, key, form, mode, content):
     fields = encryption.MODES[mode]
     assert post(main, bucket, form(fields), content).status == 204
@@ -103,6 +106,7 @@ def test_checksum_is_verified_and_stored(main, bucket, key, form, content):
 @pytest.mark.parametrize(
     ("sent", "used"), [("ä b.txt", "ä b.txt"), ("../up/x.txt", "x.txt"), ("C:\\dir\\y.txt", "y.txt")]
 )
+@minio_differs("dir", "MinIO keeps a Windows path. AWS uses the text after the last backslash.", cases="dir")
 def test_filename_is_replaced_without_its_directory(main, bucket, name, form, sent, used):
     fields = form({"key": name + "/${filename}", "success_action_status": "201"}, ["starts-with", "$key", f"{name}/"])
     response = post(main, bucket, fields, filename=sent)
@@ -126,6 +130,12 @@ def test_success_action_redirect_gets_the_result_as_parameters(main, bucket, nam
         "key": name,
         "etag": response.headers["etag"],
     }
+
+
+@minio_differs("412", "MinIO ignores the field. Here it has the effect of the header.")
+def test_form_can_forbid_overwriting(main, bucket, form):
+    fields = form({"If-None-Match": "*"})
+    assert [post(main, bucket, fields).status for _ in range(2)] == [204, 412]
 
 
 def test_fields_after_the_file_are_ignored(main, bucket, key, form):
@@ -152,6 +162,8 @@ def versioned(main, new_name):
 @SIZES
 @pytest.mark.parametrize("kind", ["plain", "versioned"])
 @pytest.mark.parametrize("fault", ["large", "short", "checksum", "md5", "truncated", "two files"])
+@minio_differs("XAmzCo", "MinIO has its own code. AWS documents BadDigest.", cases="checksum")
+@minio_differs("204", "MinIO stores a truncated form and ignores a second file.", cases="truncated.*streamed|two files")
 def test_refused_file_replaces_nothing(main, bucket, versioned, name, kind, fault, content):
     bucket, size = versioned if kind == "versioned" else bucket, len(content)
     main.put(f"{bucket}/{name}", b"before")
@@ -194,6 +206,10 @@ def test_upload_to_a_versioned_bucket_reports_its_version(main, versioned, name,
         pytest.param({f"x-ignore-{n}": "" for n in range(900)}, 400, "MaxPostPreDataLengthExceededError", id="many"),
     ],
 )
+@minio_differs(
+    "204", "MinIO lacks AWS's rule for lists of types and its limit of 20 KB.", cases="list of|long field|many"
+)
+@minio_differs("InvalidArgument", "MinIO refuses the form with another code.", cases="no signature|malformed|two keys")
 def test_changed_form_is_refused(main, bucket, key, form, changes, status, code):
     fields = form({"Content-Type": "image/png"}, ["starts-with", "$Content-Type", "image/"])
     response = post(main, bucket, fields | changes)
@@ -215,6 +231,12 @@ def test_changed_form_is_refused(main, bucket, key, form, changes, status, code)
         pytest.param({"x-amz-expected-bucket-owner": "other"}, 403, "AccessDenied", id="other owner"),
     ],
 )
+@minio_differs(
+    "204",
+    "MinIO accepts fields that it cannot apply as PutObject would.",
+    cases="copy|line|space|metadata|unsupported|owner",
+)
+@minio_differs("MalformedPOSTRequest", "MinIO has another code than for PutObjectTagging.", cases="tags")
 def test_invalid_field_is_refused_although_it_is_signed(main, bucket, key, form, fields, status, code):
     response = post(main, bucket, form(fields))
     assert (response.status, response.code) == (status, code)
@@ -235,6 +257,7 @@ def test_signer_needs_permission_to_write(alt, bucket, name):
 
 
 @pytest.mark.parametrize("version", [2, 4])
+@minio_differs("InvalidParameterValue", "MinIO has no GetSessionToken.")
 def test_temporary_credentials_need_their_token(main, bucket, name, version):
     signer = temporary(main).signer
     assert post(main, bucket, signed_fields(signer, bucket, {"key": name}, version=version)).status == 204
@@ -242,6 +265,7 @@ def test_temporary_credentials_need_their_token(main, bucket, name, version):
     assert post(main, bucket, without).status == 403
 
 
+@minio_differs("Authorizatio", "MinIO has no anonymous forms. The API reference describes them.")
 def test_anonymous_form_needs_a_bucket_that_anyone_may_write(main, nobody, empty_bucket):
     assert post(nobody, empty_bucket, {"key": "a"}).code == "AccessDenied"
     put_policy(main, empty_bucket, Effect="Allow")
@@ -249,12 +273,14 @@ def test_anonymous_form_needs_a_bucket_that_anyone_may_write(main, nobody, empty
     assert main.get(f"{empty_bucket}/a").body == b"content"
 
 
+@minio_differs("AccessDenied", "MinIO does not apply this bucket policy to the root user's form.")
 def test_bucket_policy_can_deny_forms(main, empty_bucket):
     put_policy(main, empty_bucket, Effect="Deny", Condition={"StringEquals": {"s3:authType": "POST"}})
     assert post(main, empty_bucket, signed_fields(main.signer, empty_bucket, {"key": "a"})).code == "AccessDenied"
     assert main.put(f"{empty_bucket}/a").status == 200
 
 
+@minio_differs("not in", "MinIO has no CORS rules per bucket, and allows every origin.")
 def test_successes_and_errors_have_cors_headers(main, empty_bucket):
     allow_origin(main, empty_bucket, "https://app.example", "POST")
     fields = signed_fields(main.signer, empty_bucket, {"key": "a"}, [["content-length-range", 0, 100_000]])

@@ -6,9 +6,13 @@ import pytest
 
 from tests.s3 import encryption
 from tests.s3.bucket_settings import put_policy
+from tests.s3.differences import minio_differs
 from tests.s3.forms import post, signed_fields
 
 pytestmark = pytest.mark.cluster
+
+TWO_CLASSES = "MinIO accepts only STANDARD and REDUCED_REDUNDANCY. The API reference lists the others."
+two_classes = minio_differs("IndexError|ValueError|STANDARD|400", TWO_CLASSES)
 
 CLASS = "x-amz-storage-class"
 NAMES = "STANDARD REDUCED_REDUNDANCY STANDARD_IA ONEZONE_IA INTELLIGENT_TIERING GLACIER_IR GLACIER DEEP_ARCHIVE".split()
@@ -25,6 +29,7 @@ def reported(client, key):
 
 
 @pytest.mark.parametrize("name", NAMES)
+@minio_differs("400 == 200", TWO_CLASSES, cases="_IA|TIERING|GLACIER|ARCHIVE")
 def test_class_is_returned_and_the_object_is_readable(main, key, name):
     assert main.put(key, b"data", {CLASS: name}).status == 200
     response = main.get(key)
@@ -42,6 +47,7 @@ def test_unknown_class_is_refused(main, key, name):
 
 @pytest.mark.parametrize("is_versioned", [False, True], ids=["unversioned", "versioned"])
 @pytest.mark.parametrize("mode", ["plain", "sse-s3"])
+@two_classes
 def test_listings_keep_the_etag_and_the_class_after_a_change_of_tags(main, empty_bucket, is_versioned, mode):
     if is_versioned:
         main.put(f"{empty_bucket}?versioning", encryption.VERSIONING)
@@ -54,6 +60,7 @@ def test_listings_keep_the_etag_and_the_class_after_a_change_of_tags(main, empty
         assert listed == [f'"{hashlib.md5(body).hexdigest()}"']
 
 
+@two_classes
 def test_each_version_has_its_own_class(main, empty_bucket):
     key = f"{empty_bucket}/a"
     main.put(key, b"null version", {CLASS: "GLACIER"})
@@ -65,6 +72,7 @@ def test_each_version_has_its_own_class(main, empty_bucket):
     assert reported(main, key) == {"STANDARD_IA"}
 
 
+@two_classes
 def test_copy_has_only_the_class_of_its_own_request(main, key):
     main.put(key, b"data", {CLASS: "STANDARD_IA", "x-amz-meta-a": "b"})
     main.put(f"{key}x", headers={"x-amz-copy-source": key})
@@ -75,6 +83,7 @@ def test_copy_has_only_the_class_of_its_own_request(main, key):
 
 
 @pytest.mark.parametrize("mode", ["plain", "sse-s3"])
+@two_classes
 def test_multipart_upload_has_the_class_of_its_creation(main, bucket, key, mode):
     headers = {CLASS: "STANDARD_IA", **encryption.MODES[mode]}
     (upload,) = main.ask("POST", f"{key}?uploads", b"", headers).texts("UploadId")
@@ -91,6 +100,7 @@ def test_form_sets_the_class(main, bucket, key):
     assert reported(main, key) == {"STANDARD_IA"}
 
 
+@two_classes
 def test_policy_can_deny_a_class(main, empty_bucket):
     put_policy(main, empty_bucket, Effect="Deny", Condition={"StringEquals": {f"s3:{CLASS}": "GLACIER"}})
     statuses = [main.put(f"{empty_bucket}/a", b"", {CLASS: name}).status for name in ("GLACIER", "STANDARD_IA")]

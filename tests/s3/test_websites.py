@@ -5,9 +5,8 @@ from dataclasses import replace
 import pytest
 
 from tests.s3.bucket_settings import ERROR, INDEX, allow_origin, elements, put_policy, put_website
-from tests.s3.differences import minio_differs
 
-pytestmark = [pytest.mark.cluster, minio_differs("", "MinIO serves no websites. The API reference describes them.")]
+pytestmark = pytest.mark.cluster
 
 REDIRECT = "x-amz-website-redirect-location"
 ELSEWHERE = "<RedirectAllRequestsTo><HostName>b.example</HostName><Protocol>https</Protocol></RedirectAllRequestsTo>"
@@ -31,6 +30,12 @@ RULES = elements(
     + routing({"ReplaceKeyPrefixWith": "#!/"}, HttpErrorCodeReturnedEquals=404, KeyPrefixEquals="app/")
     + routing({"HostName": "b.example", "Protocol": "https"}, HttpErrorCodeReturnedEquals=404, KeyPrefixEquals="docs/")
 )
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _needs_websites(is_minio):
+    if is_minio:
+        pytest.skip("MinIO serves no websites")
 
 
 @pytest.fixture(scope="module")

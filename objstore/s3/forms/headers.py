@@ -17,7 +17,7 @@ _PREFIX, _METADATA_PREFIX = "x-amz-", "x-amz-meta-"
 _STANDARD = frozenset(
     {
         "cache-control", "content-disposition", "content-encoding", "content-language", "content-md5", "content-type",
-        "expires",
+        "expires", "if-match", "if-none-match",
     }
 )  # fmt: skip
 _SIGNATURE = frozenset({"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-security-token", "x-amz-signature"})
