@@ -35,6 +35,7 @@ def form(main, bucket, name):
 
 @pytest.mark.parametrize("version", [2, 4])
 @pytest.mark.parametrize("content", [b"", SMALL, STREAMED], ids=["empty", "small", "streamed"])
+@pytest.mark.sampled
 def test_signed_form_stores_its_file(main, bucket, key, form, version, content):
     response = post(main, bucket, form(version=version), content)
     assert (response.status, response.headers["etag"]) == (204, f'"{hashlib.md5(content).hexdigest()}"')
@@ -86,6 +87,7 @@ def test_headers_of_the_post_are_not_applied(main, nobody, bucket, key, form):
 @SIZES
 @pytest.mark.parametrize("mode", ["sse-s3", "sse-kms", "sse-c"])
 @minio_differs("Error", "MinIO reads SSE-C objects only over TLS, even on loopback.", cases="sse-c")
+@pytest.mark.sampled
 def test_encryption_fields_are_applied(main, bucket, key, form, mode, content):
     fields = encryption.MODES[mode]
     assert post(main, bucket, form(fields), content).status == 204
@@ -115,6 +117,7 @@ def test_filename_is_replaced_without_its_directory(main, bucket, name, form, se
 
 
 @pytest.mark.parametrize(("requested", "status"), [("200", 200), ("201", 201), ("204", 204), ("404", 204)])
+@pytest.mark.sampled
 def test_success_action_status_selects_the_status(main, bucket, form, requested, status):
     response = post(main, bucket, form({"success_action_status": requested}))
     assert (response.status, bool(response.body)) == (status, status == 201)
@@ -164,6 +167,7 @@ def versioned(main, new_name):
 @pytest.mark.parametrize("fault", ["large", "short", "checksum", "md5", "truncated", "two files"])
 @minio_differs("XAmzCo", "MinIO has its own code. AWS documents BadDigest.", cases="checksum")
 @minio_differs("204", "MinIO stores a truncated form and ignores a second file.", cases="truncated.*streamed|two files")
+@pytest.mark.sampled
 def test_refused_file_replaces_nothing(main, bucket, versioned, name, kind, fault, content):
     bucket, size = versioned if kind == "versioned" else bucket, len(content)
     main.put(f"{bucket}/{name}", b"before")

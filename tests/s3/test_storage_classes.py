@@ -30,6 +30,7 @@ def reported(client, key):
 
 @pytest.mark.parametrize("name", NAMES)
 @minio_differs("400 == 200", TWO_CLASSES, cases="_IA|TIERING|GLACIER|ARCHIVE")
+@pytest.mark.sampled
 def test_class_is_returned_and_the_object_is_readable(main, key, name):
     assert main.put(key, b"data", {CLASS: name}).status == 200
     response = main.get(key)
@@ -39,6 +40,7 @@ def test_class_is_returned_and_the_object_is_readable(main, key, name):
 
 
 @pytest.mark.parametrize("name", ["COLD", "standard_ia", "OUTPOSTS", "GLACIER; s3_etag=x"])
+@pytest.mark.sampled
 def test_unknown_class_is_refused(main, key, name):
     for response in (main.put(key, b"x", {CLASS: name}), main.ask("POST", f"{key}?uploads", b"", {CLASS: name})):
         assert (response.status, response.code) == (400, "InvalidStorageClass")
@@ -48,6 +50,7 @@ def test_unknown_class_is_refused(main, key, name):
 @pytest.mark.parametrize("is_versioned", [False, True], ids=["unversioned", "versioned"])
 @pytest.mark.parametrize("mode", ["plain", "sse-s3"])
 @two_classes
+@pytest.mark.sampled
 def test_listings_keep_the_etag_and_the_class_after_a_change_of_tags(main, empty_bucket, is_versioned, mode):
     if is_versioned:
         main.put(f"{empty_bucket}?versioning", encryption.VERSIONING)
@@ -70,6 +73,10 @@ def test_each_version_has_its_own_class(main, empty_bucket):
     assert main.get(empty_bucket, versions="").texts("Version/StorageClass") == ["STANDARD", "STANDARD_IA", "GLACIER"]
     main.delete(f"{key}?versionId={newest}")
     assert reported(main, key) == {"STANDARD_IA"}
+    main.put(f"{empty_bucket}?versioning", encryption.VERSIONING.replace(b"Enabled", b"Suspended"))
+    etag = main.put(key, b"new null version", {CLASS: "ONEZONE_IA"}).headers["etag"]
+    assert reported(main, key) == {"ONEZONE_IA"}
+    assert main.get(empty_bucket, versions="").texts("Version/ETag")[0] == etag
 
 
 @two_classes
@@ -84,6 +91,7 @@ def test_copy_has_only_the_class_of_its_own_request(main, key):
 
 @pytest.mark.parametrize("mode", ["plain", "sse-s3"])
 @two_classes
+@pytest.mark.sampled
 def test_multipart_upload_has_the_class_of_its_creation(main, bucket, key, mode):
     headers = {CLASS: "STANDARD_IA", **encryption.MODES[mode]}
     (upload,) = main.ask("POST", f"{key}?uploads", b"", headers).texts("UploadId")

@@ -58,6 +58,7 @@ def visitor(main, nobody, bucket):
 
 
 @pytest.mark.parametrize("content", [INDEX, INDEX + ERROR + RULES, ELSEWHERE], ids=["index", "rules", "redirect"])
+@pytest.mark.sampled
 def test_configuration_is_returned_until_it_is_deleted(main, nobody, empty_bucket, content):
     assert put_website(main, empty_bucket, content).status == 200
     assert main.get(empty_bucket, website="").body.decode().endswith(f">{content}</WebsiteConfiguration>")
@@ -89,6 +90,7 @@ INVALID = {
 
 
 @pytest.mark.parametrize("case", INVALID)
+@pytest.mark.sampled
 def test_invalid_configuration_is_refused(main, bucket, case):
     content, code = INVALID[case]
     response = put_website(main, bucket, content)
