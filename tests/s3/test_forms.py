@@ -188,6 +188,7 @@ def test_refused_file_replaces_nothing(main, bucket, versioned, name, kind, faul
 
 
 @SIZES
+@pytest.mark.long
 def test_upload_to_a_versioned_bucket_reports_its_version(main, versioned, name, content):
     response = post(main, versioned, signed_fields(main.signer, versioned, {"key": name}), content)
     assert main.get(f"{versioned}/{name}", versionId=response.headers["x-amz-version-id"]).body == content
@@ -262,6 +263,7 @@ def test_signer_needs_permission_to_write(alt, bucket, name):
 
 @pytest.mark.parametrize("version", [2, 4])
 @minio_differs("InvalidParameterValue", "MinIO has no GetSessionToken.")
+@pytest.mark.long
 def test_temporary_credentials_need_their_token(main, bucket, name, version):
     signer = temporary(main).signer
     assert post(main, bucket, signed_fields(signer, bucket, {"key": name}, version=version)).status == 204
@@ -278,6 +280,7 @@ def test_anonymous_form_needs_a_bucket_that_anyone_may_write(main, nobody, empty
 
 
 @minio_differs("AccessDenied", "MinIO does not apply this bucket policy to the root user's form.")
+@pytest.mark.long
 def test_bucket_policy_can_deny_forms(main, empty_bucket):
     put_policy(main, empty_bucket, Effect="Deny", Condition={"StringEquals": {"s3:authType": "POST"}})
     assert post(main, empty_bucket, signed_fields(main.signer, empty_bucket, {"key": "a"})).code == "AccessDenied"

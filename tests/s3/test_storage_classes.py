@@ -64,6 +64,7 @@ def test_listings_keep_the_etag_and_the_class_after_a_change_of_tags(main, empty
 
 
 @two_classes
+@pytest.mark.long
 def test_each_version_has_its_own_class(main, empty_bucket):
     key = f"{empty_bucket}/a"
     main.put(key, b"null version", {CLASS: "GLACIER"})
@@ -109,6 +110,7 @@ def test_form_sets_the_class(main, bucket, key):
 
 
 @two_classes
+@pytest.mark.long
 def test_policy_can_deny_a_class(main, empty_bucket):
     put_policy(main, empty_bucket, Effect="Deny", Condition={"StringEquals": {f"s3:{CLASS}": "GLACIER"}})
     statuses = [main.put(f"{empty_bucket}/a", b"", {CLASS: name}).status for name in ("GLACIER", "STANDARD_IA")]

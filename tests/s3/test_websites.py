@@ -97,6 +97,7 @@ def test_invalid_configuration_is_refused(main, bucket, case):
     assert (response.status, response.code) == (400, code)
 
 
+@pytest.mark.long
 def test_each_operation_needs_its_own_permission(main, alt, empty_bucket):
     def statuses():
         responses = (
@@ -152,6 +153,7 @@ def test_redirects(visitor, target, status, location):
     assert (response.status, response.headers["location"]) == (status, location.format(site=f"http://{visitor.host}"))
 
 
+@pytest.mark.long
 def test_all_requests_can_be_redirected(main, nobody, empty_bucket):
     put_website(main, empty_bucket, ELSEWHERE)
     response = visitor_of(nobody, empty_bucket).get("/a/b?c=d")
