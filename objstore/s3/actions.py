@@ -52,13 +52,15 @@ _BUCKET_ACTIONS = {
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "versioning": "PutBucketVersioning", "object-lock": "PutBucketObjectLockConfiguration",
+        "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
+        "object-lock": "PutBucketObjectLockConfiguration",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
+        "website": "DeleteBucketWebsite",
     },
 }  # fmt: skip
 _READS = {

@@ -23,11 +23,11 @@ from objstore.s3.expiration import expiration_of_read, expiration_of_write
 from objstore.s3.operations import object_lock
 from objstore.s3.operations.copying import SOURCE_HEADER, copy
 from objstore.s3.operations.multipart.upload import MultipartUpload
-from objstore.s3.protocol import checksums, etags, tags
+from objstore.s3.protocol import checksums, etags, storage_classes, tags
 from objstore.s3.protocol.checksums import Checksum
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.lock_documents import lock_headers
-from objstore.s3.protocol.metadata import s3_response_headers, stored_headers
+from objstore.s3.protocol.metadata import s3_response_headers, stored_headers, uninherited_headers
 from objstore.s3.protocol.times import conditional_read, modified
 from objstore.s3.sharing import claim_for_upload
 
@@ -43,7 +43,6 @@ _OVERRIDES = {
     )
 }
 _DATE_CONDITIONS = ("HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE")
-_CLASSES = ("", "STANDARD")
 
 
 def read(call: S3Call) -> Response:
@@ -77,6 +76,8 @@ def read(call: S3Call) -> Response:
         headers["x-amz-version-id"] = inner[VERSION_ID]
     if response.status != HTTPStatus.NOT_MODIFIED:
         headers.update(expiration_of_read(call, inner))
+    if headers.get(storage_classes.HEADER) in storage_classes.ARCHIVED:
+        headers["x-amz-restore"] = 'ongoing-request="false"'
     if "x-parts-count" in inner:
         headers["x-amz-mp-parts-count"] = inner["x-parts-count"]
     if LOCK in inner:
@@ -135,9 +136,8 @@ def _only_part(number: str, response: SubResponse, headers: dict[str, str]) -> i
 
 
 def check_storage_class(call: S3Call) -> None:
-    """Raises S3Error for a storage class other than STANDARD."""
-    if call.environ.get("HTTP_X_AMZ_STORAGE_CLASS", "") not in _CLASSES:
-        raise S3Error("InvalidStorageClass")
+    """Raises S3Error for an unknown storage class."""
+    storage_classes.requested(call.environ)
 
 
 def put(call: S3Call) -> Response:
@@ -152,6 +152,7 @@ def put(call: S3Call) -> Response:
     headers = stored_headers(call.environ) | new_object_headers(call) | tags.of_upload(call.environ)
     headers.update(encryption.of_new_object(call))
     headers.update(object_lock.of_new_object(call))
+    headers.update(uninherited_headers(call.environ))
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5

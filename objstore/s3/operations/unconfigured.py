@@ -17,7 +17,6 @@ from objstore.s3.protocol.errors import S3Error
 
 _ERRORS = {
     "replication": "ReplicationConfigurationNotFoundError",
-    "website": "NoSuchWebsiteConfiguration",
 }
 _DOCUMENTS: dict[str, tuple[str, Content]] = {
     "abac": ("AbacStatus", [("Status", "Disabled")]),
