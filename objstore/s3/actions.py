@@ -198,7 +198,9 @@ def _values(method: str, query: Mapping[str, str], headers: Mapping[str, str]) -
 
     A policy sees only the values that belong to the action (authz/policy/condition_keys.py).
     """
-    values = {key: (_text(headers[name]),) for name, key in _HEADER_KEYS.items() if name in headers}
+    values: dict[str, tuple[str, ...]] = {
+        key: (_text(headers[name]),) for name, key in _HEADER_KEYS.items() if name in headers
+    }
     if COPY_SOURCE in values:
         values[COPY_SOURCE] = (copy_source_value(*parse_copy_source(headers["HTTP_X_AMZ_COPY_SOURCE"])),)
     for name, key in _PARAMETER_KEYS.items():

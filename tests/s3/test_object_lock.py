@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.s3.differences import minio_differs
+from tests.s3.forms import post, signed_fields
 from tests.support.object_lock import (
     BYPASS,
     HELD,
@@ -154,6 +155,12 @@ def test_a_copy_gets_the_lock_of_its_request_and_not_that_of_its_source(main, ke
     assert {MODE, HOLD}.isdisjoint(main.head(f"{key}-copy").headers)
     assert main.put(f"{key}-copy", headers={"x-amz-copy-source": key, **HELD}).status == 200
     assert [main.head(f"{key}-copy").headers.get(name) for name in (MODE, HOLD)] == [None, "ON"]
+
+
+def test_a_form_upload_gets_the_lock_of_its_fields(main, bucket, key):
+    fields = {"key": key.rpartition("/")[2], **retained("GOVERNANCE")}
+    assert post(main, bucket, signed_fields(main.signer, bucket, fields)).status == 204
+    assert main.head(key).headers.get(MODE) == "GOVERNANCE"
 
 
 INVALID_HEADERS = {

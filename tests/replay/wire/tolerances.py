@@ -25,6 +25,7 @@ OPTIONAL_RESPONSE_HEADERS: Mapping[str, str] = {
     "x-objstore-later": "tells our proxy of a later change that stays in effect; the reference ignores it",
     "x-backend-objstore-primaries": "tells our proxy whose answers count; the reference hides it from clients",
     "x-objstore-consistency": "tells objstore status that this server takes part in majorities",
+    "x-objstore-object-lock": "announces that this server refuses unchecked changes of locked versions",
     "x-objstore-listed": "tells our proxy which container servers have the row; the reference ignores it",
 }
 # Verbs of the recorded servers that ours do not have yet.

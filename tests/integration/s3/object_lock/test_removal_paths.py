@@ -87,6 +87,7 @@ def test_the_s3_api_removes_a_version_only_after_its_retention(nodes, s3, locked
     assert locked.delete(version).status == 204 and locked.get(version).code == "NoSuchVersion"
 
 
+@pytest.mark.long
 def test_a_legal_hold_outlasts_the_retention_and_ignores_the_bypass(nodes, locked):
     version = locked.put(retained("GOVERNANCE") | HELD)
     nodes.let_days_pass(2)
@@ -107,6 +108,7 @@ def test_the_swift_api_removes_no_protected_version(nodes, site, locked):
     assert locked.get(version).body == b"kept"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("header", ["x-object-meta-a", "x-object-manifest", "content-type"])
 def test_a_swift_post_changes_neither_the_metadata_nor_the_content(site, locked, header):
     version, path = locked.put(HELD | {"x-amz-meta-a": "1"}), f"{ACCOUNT}/{locked.name}"
@@ -117,12 +119,14 @@ def test_a_swift_post_changes_neither_the_metadata_nor_the_content(site, locked,
     assert site.get(path, query="format=json").body == before
 
 
+@pytest.mark.long
 def test_the_default_retention_applies_to_the_swift_api(site, locked):
     assert locked.configure("<Mode>COMPLIANCE</Mode><Days>1</Days>").status == 200
     version = site.put(f"{ACCOUNT}/{locked.name}/k", body=b"x").headers["x-object-version-id"]
     assert locked.delete(version).code == "AccessDenied"
 
 
+@pytest.mark.long
 def test_versioning_cannot_be_suspended_through_either_api(s3, site, locked):
     assert s3("PUT", locked.name, query={"versioning": ""}, body=versioning("Suspended")).code == "InvalidBucketState"
     path = f"{ACCOUNT}/{locked.name}"
@@ -132,6 +136,7 @@ def test_versioning_cannot_be_suspended_through_either_api(s3, site, locked):
     assert site.head(path).headers["x-versions-enabled"] == "True"
 
 
+@pytest.mark.long
 def test_an_object_from_before_versioning_can_be_locked_and_still_be_superseded(s3, site):
     locked = LockedBucket(s3, s3.bucket())
     expiry = {"x-delete-after": "1000", "x-object-meta-a": "1"}
@@ -145,6 +150,7 @@ def test_an_object_from_before_versioning_can_be_locked_and_still_be_superseded(
     assert (locked.get("null").body, locked.get("null").headers["x-amz-meta-a"]) == (b"kept", "1")
 
 
+@pytest.mark.long
 def test_a_refused_conditional_put_leaves_no_locked_version(nodes, s3, locked):
     other = LockedBucket(S3Site(nodes.proxy()), locked.name)
     once(s3, lambda environ: environ["REQUEST_METHOD"] == "PUT", other.put)
@@ -155,6 +161,7 @@ def test_a_refused_conditional_put_leaves_no_locked_version(nodes, s3, locked):
 # Content that is stored in other objects
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["symlink", "dynamic", "static"])
 def test_an_object_whose_content_is_elsewhere_cannot_be_locked(s3, site, locked, kind):
     other, path = s3.bucket(), f"{ACCOUNT}/{locked.name}/k"
@@ -193,6 +200,7 @@ def test_a_part_that_arrives_after_the_completion_does_not_replace_the_content(s
     assert locked.get().body == b"kept"
 
 
+@pytest.mark.long
 def test_a_second_completion_does_not_delete_the_parts_of_the_first(s3, locked):
     upload = Upload(s3, locked.name, headers=retained())
     upload.put(1, b"ke")
@@ -205,6 +213,7 @@ def test_a_second_completion_does_not_delete_the_parts_of_the_first(s3, locked):
     assert locked.get(version).body == b"kept"
 
 
+@pytest.mark.long
 def test_the_record_of_an_upload_is_not_protected(s3, site, locked):
     upload = Upload(s3, locked.name, headers=retained() | HELD)
     assert upload.put(1, b"first").status == upload.put(1, b"second").status == 200
@@ -224,6 +233,7 @@ def test_the_bucket_cannot_be_deleted(nodes, s3, site, locked):
     assert locked.get(version).body == b"kept"
 
 
+@pytest.mark.long
 def test_the_account_cannot_be_deleted_before_its_locked_buckets(nodes):
     s3 = S3Site(nodes.proxy(allow_account_management="yes"), account="AUTH_gone")
     s3.bucket()
@@ -236,6 +246,7 @@ def test_the_account_cannot_be_deleted_before_its_locked_buckets(nodes):
 # Daemons
 
 
+@pytest.mark.long
 def test_expiry_cannot_be_set_in_a_locked_bucket(s3, site, locked):
     path, other = f"{ACCOUNT}/{locked.name}/k", s3.bucket()
     locked.put()
@@ -323,6 +334,7 @@ def test_container_sync_only_adds_versions_and_delete_markers(nodes):
 # Races and outdated state
 
 
+@pytest.mark.long
 def test_a_lock_that_is_set_during_a_deletion_keeps_the_version_current(nodes, s3, site, locked):
     other = LockedBucket(S3Site(nodes.proxy()), locked.name)
     locked.put(body=b"older")
@@ -346,6 +358,7 @@ def test_a_lock_that_is_set_after_the_check_is_not_overlooked(nodes, locked, mon
     assert locked.delete(version).code == "AccessDenied" and locked.get().body == b"kept"
 
 
+@pytest.mark.long
 def test_two_changes_of_one_lock_do_not_undo_each_other(nodes, s3, locked):
     other, version = LockedBucket(S3Site(nodes.proxy()), locked.name), locked.put(retained(days=1))
     once(s3, lambda environ: environ["REQUEST_METHOD"] == "POST", lambda: other.set(retention(days=9)))
@@ -355,6 +368,7 @@ def test_two_changes_of_one_lock_do_not_undo_each_other(nodes, s3, locked):
     assert locked.get(version).headers["x-amz-object-lock-legal-hold"] == "ON"
 
 
+@pytest.mark.long
 def test_a_replica_that_missed_the_lock_does_not_lose_it_with_new_tags(nodes, s3, locked):
     version = locked.put()
     with Away(nodes, replicas_of(nodes, locked, version)[2]):
@@ -376,11 +390,13 @@ def test_servers_refuse_a_proxy_that_does_not_know_of_the_lock(nodes, locked, mo
     assert locked.get(version).body == b"kept"
 
 
+@pytest.mark.long
 def test_a_write_that_would_escape_the_lock_is_refused(nodes, s3, locked):
     assert nodes.proxy().put(f"{ACCOUNT}/{locked.name}/k").status == 503
     assert nodes.proxy().put(f"{ACCOUNT}/{s3.bucket()}/k", {LOCK: "- - ON"}).status == 503
 
 
+@pytest.mark.long
 def test_lock_is_not_enabled_while_a_server_runs_an_earlier_release(nodes, s3):
     nodes.hidden_headers = {"x-objstore-object-lock"}
     refused = s3("PUT", "too-early", headers=WITH_LOCK)
@@ -388,6 +404,7 @@ def test_lock_is_not_enabled_while_a_server_runs_an_earlier_release(nodes, s3):
     assert s3("HEAD", "too-early").status == 404
 
 
+@pytest.mark.long
 def test_lock_is_not_enabled_without_strong_consistency(tmp_path):
     with StorageNodes(tmp_path, nodes=1) as nodes:
         refused = S3Site(nodes.proxy())("PUT", "eventual", headers=WITH_LOCK)
@@ -410,6 +427,7 @@ def test_one_machines_clock_set_forward_ends_no_retention(nodes, locked, monkeyp
     assert locked.delete(version).status == 204
 
 
+@pytest.mark.long
 def test_a_far_future_timestamp_overtakes_no_protected_version(nodes, locked):
     version = locked.put(retained())
     proxy, path, future = nodes.proxy(), stored_path(locked, version), {"x-timestamp": "9000000000", **RESERVED}
@@ -418,6 +436,7 @@ def test_a_far_future_timestamp_overtakes_no_protected_version(nodes, locked):
     assert locked.get(version).body == b"kept"
 
 
+@pytest.mark.long
 def test_nothing_is_removed_unless_a_majority_reports_its_time(nodes, locked):
     version = locked.put(retained())
     nodes.let_days_pass(2)
@@ -431,6 +450,7 @@ def test_nothing_is_removed_unless_a_majority_reports_its_time(nodes, locked):
 # Cost
 
 
+@pytest.mark.long
 def test_a_locked_put_sends_the_same_requests_as_any_versioned_put(nodes, s3, locked):
     plain = LockedBucket(s3, s3.bucket())
     assert s3("PUT", plain.name, query={"versioning": ""}, body=versioning("Enabled")).status == 200
