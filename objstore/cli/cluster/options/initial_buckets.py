@@ -135,14 +135,13 @@ class BucketCreation:
             with closing(self._session()) as session:
                 while left:
                     if pairs:
-                        _create_bucket(S3Client(Account(session), pairs), left[0].name)
-                    _ensure(Account(session), left[0])
-                    if left[0].is_public is False:
-                        _end_public_access(Account(session), pairs, left[0].name)
+                        _set_up(S3Client(Account(session), pairs), left[0])
+                    else:
+                        _set_up_without_s3(Account(session), left[0])
                     del left[0]
         except ClientError as error:
             if isinstance(error, RequestRefused) and error.status in _PERMANENT:
-                raise CannotStart([f"--buckets: cannot create {left[0].name}: {error}"]) from None
+                raise CannotStart([f"--buckets: cannot set up {left[0].name}: {error}"]) from None
             return str(error)
         return ""
 
@@ -162,28 +161,21 @@ def _s3_pairs(directory: ClusterDirectory) -> list[S3Credentials]:
     return [S3Credentials(pair.id, pair.secret) for pair in sorted(pairs, key=lambda pair: pair.is_chosen)]
 
 
-def _create_bucket(s3: S3Client, name: str) -> None:
-    """Creates a bucket if it is missing, and claims its name in either case. Raises ClientError or CannotStart."""
+def _set_up(s3: S3Client, bucket: InitialBucket) -> None:
+    """Creates a bucket if it is missing, claims its name, and sets its access. Raises ClientError or CannotStart."""
     try:
-        s3.request("PUT", name)
+        s3.request("PUT", bucket.name)
     except S3Refused as error:
         if error.code == "BucketAlreadyExists":
-            raise CannotStart([f"--buckets: another account has a bucket named {name}; choose another name"]) from None
+            raise _name_taken(bucket) from None
         if error.code != "BucketAlreadyOwnedByYou":
             raise
+    if bucket.is_public is not None:
+        public_access.write_level(s3, bucket.name, "list" if bucket.is_public else "no")
 
 
-def _end_public_access(account: Account, pairs: list[S3Credentials], bucket: str) -> None:
-    """Removes public grants from the bucket's policy and S3 ACL. Raises ClientError or CannotStart."""
-    if not public_access.summary(account, bucket).get("is_public"):
-        return
-    if not pairs:
-        raise CannotStart([f"--buckets: {bucket} is public through S3 settings; enable the S3 API to change them"])
-    public_access.write_level(S3Client(account, pairs), bucket, "no")
-
-
-def _ensure(account: Account, bucket: InitialBucket) -> None:
-    """Corrects a bucket's public access, and creates it if there is no S3 API. Raises ClientError or CannotStart."""
+def _set_up_without_s3(account: Account, bucket: InitialBucket) -> None:
+    """Like _set_up(), with a Swift ACL, because only the S3 API changes policies. Raises ClientError or CannotStart."""
     path = f"/{bucket.name}"
     headers = account.head(path)
     if headers is None:
@@ -197,10 +189,15 @@ def _ensure(account: Account, bucket: InitialBucket) -> None:
         else [entry for entry in before if not entry.startswith(_ANONYMOUS)]
     )
     # A public ACL is sent even if it is unchanged, because an earlier attempt may have failed to claim the S3 name.
-    if after == before and not bucket.is_public:
-        return
-    naming = account.post(path, {"X-Container-Read": ",".join(after)}).headers.get(NAMING_HEADER)
-    if naming == Naming.UNAVAILABLE.value:
-        raise ClientError(f"too few servers responded to claim the name {bucket.name}")
-    if naming == Naming.TAKEN.value and bucket.is_public:
-        raise CannotStart([f"--buckets: another account has a bucket named {bucket.name}; choose another name"])
+    if after != before or bucket.is_public:
+        naming = account.post(path, {"X-Container-Read": ",".join(after)}).headers.get(NAMING_HEADER)
+        if naming == Naming.UNAVAILABLE.value:
+            raise ClientError(f"too few servers responded to claim the name {bucket.name}")
+        if naming == Naming.TAKEN.value and bucket.is_public:
+            raise _name_taken(bucket)
+    if not bucket.is_public and public_access.summary(account, bucket.name).get("is_public"):
+        raise CannotStart([f"--buckets: {bucket.name} is public through S3 settings; enable the S3 API to change them"])
+
+
+def _name_taken(bucket: InitialBucket) -> CannotStart:
+    return CannotStart([f"--buckets: another account has a bucket named {bucket.name}; choose another name"])
