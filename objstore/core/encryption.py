@@ -75,22 +75,24 @@ class ObjectEncryption:
     mode: SSE_S3, SSE_KMS or SSE_C. The filter refuses any other value.
     key: For SSE_KMS, the key's id as the client wrote it.
     salt, verifier: For SSE_C, the values that recognize the customer's key.
+    context: For SSE_KMS, the encryption context in base64, as the client wrote it.
     """
 
     mode: str
     key: str = ""
     salt: str = ""
     verifier: str = ""
+    context: str = ""
 
     @classmethod
     def load(cls, text: str | None) -> ObjectEncryption | None:
         if not text:
             return None
         mode, parameters = split(text)
-        return cls(mode, *(parameters.get(name, "") for name in ("key", "salt", "verifier")))
+        return cls(mode, *(parameters.get(name, "") for name in ("key", "salt", "verifier", "context")))
 
     def dump(self) -> str:
-        parameters = {"key": self.key, "salt": self.salt, "verifier": self.verifier}
+        parameters = {"key": self.key, "salt": self.salt, "verifier": self.verifier, "context": self.context}
         return joined(self.mode, {name: value for name, value in parameters.items() if value})
 
     @property

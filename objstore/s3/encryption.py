@@ -8,9 +8,11 @@ a response reports only what that filter has reported. A proxy without the filte
 from __future__ import annotations
 
 import ipaddress
+import json
 import os
 from base64 import b64decode
 from collections.abc import Mapping
+from dataclasses import replace
 
 from objstore.core.encryption import (
     BUCKET_SYSMETA,
@@ -35,10 +37,13 @@ from objstore.s3.protocol.errors import S3Error, not_implemented
 
 _MODE = "x-amz-server-side-encryption"
 _KMS_KEY = f"{_MODE}-aws-kms-key-id"
+_CONTEXT = f"{_MODE}-context"
+_CONTEXT_CHARACTERS_MAX = 4096
+"""The context is stored in one header, which storage servers limit to 8 KiB."""
 _CUSTOMER = f"{_MODE}-customer-"
 _SOURCE_CUSTOMER = "x-amz-copy-source-server-side-encryption-customer-"
 _CUSTOMER_FIELDS = ("algorithm", "key", "key-md5")
-_HEADERS = frozenset(map(environ_key, (_MODE, _KMS_KEY, *(_CUSTOMER + name for name in _CUSTOMER_FIELDS))))
+_HEADERS = frozenset(map(environ_key, (_MODE, _KMS_KEY, _CONTEXT, *(_CUSTOMER + name for name in _CUSTOMER_FIELDS))))
 _SALT_BYTES = 16
 
 
@@ -55,10 +60,14 @@ def of_new_object(call: S3Call) -> dict[str, str]:
     if not is_stated(call):
         return {}
     mode, key_id, key = call.header(_MODE), call.header(_KMS_KEY), _customer_key(call, _CUSTOMER)
-    if key_id and mode != SSE_KMS:
-        raise _invalid(_MODE, f"{_KMS_KEY} requires {_MODE}: {SSE_KMS}.")
+    for name in (_KMS_KEY, _CONTEXT):
+        if call.header(name) and mode != SSE_KMS:
+            raise _invalid(_MODE, f"{name} requires {_MODE}: {SSE_KMS}.")
     if key is None:
-        return {ENCRYPTION_KEY: server_encryption(mode, key_id or DEFAULT_KMS_KEY).dump()} if mode else {}
+        if not mode:
+            return {}
+        encryption = server_encryption(mode, key_id or DEFAULT_KMS_KEY)
+        return {ENCRYPTION_KEY: replace(encryption, context=_context(call)).dump()}
     if mode:
         raise _invalid(_MODE, f"A customer-provided key cannot be combined with {_MODE}.")
     bucket = BucketEncryption.load(call.bucket_info.sysmeta.get(BUCKET_SYSMETA))
@@ -81,6 +90,22 @@ def server_encryption(mode: str, key_id: str) -> ObjectEncryption:
     if key_id and not is_key_id(key_id):
         raise _invalid(_KMS_KEY, "A key id has at most 200 letters, digits and characters of _.:/-")
     return ObjectEncryption(SSE_KMS, key_id)
+
+
+def _context(call: S3Call) -> str:
+    """Returns the request's encryption context in base64, or "" if it has none. Raises S3Error."""
+    text = call.header(_CONTEXT)
+    if not text:
+        return ""
+    if len(text) > _CONTEXT_CHARACTERS_MAX:
+        raise _invalid(_CONTEXT, f"{_CONTEXT} must have at most {_CONTEXT_CHARACTERS_MAX} characters.")
+    try:
+        pairs = json.loads(b64decode(text, validate=True).decode())
+    except (ValueError, RecursionError):
+        pairs = None
+    if not isinstance(pairs, dict) or not all(isinstance(value, str) for value in pairs.values()):
+        raise _invalid(_CONTEXT, f"{_CONTEXT} must be the base64 encoding of a JSON object whose values are strings.")
+    return text
 
 
 def of_part(call: S3Call, upload: Mapping[str, str], *, is_key_optional: bool = False) -> dict[str, str]:
@@ -113,7 +138,7 @@ def prepare_read(call: S3Call) -> None:
     """Passes the customer's key of a read on to the filter. Raises S3Error."""
     if not is_stated(call):
         return
-    for name in (_MODE, _KMS_KEY):
+    for name in (_MODE, _KMS_KEY, _CONTEXT):
         if call.header(name):
             raise _invalid(name, f"{name} applies only to requests that create an object.")
     call.environ[keys.READ_KEY] = _customer_key(call, _CUSTOMER)
@@ -146,7 +171,9 @@ def response_headers(call: S3Call, stored: Mapping[str, str]) -> dict[str, str]:
     if encryption is None:
         return {}
     if encryption.mode == SSE_KMS:
-        return {_MODE: SSE_KMS, _KMS_KEY: encryption.key or DEFAULT_KMS_KEY}
+        # As at AWS, only the response to the request that states a context repeats it.
+        context = {_CONTEXT: encryption.context} if encryption.context and call.header(_CONTEXT) else {}
+        return {_MODE: SSE_KMS, _KMS_KEY: encryption.key or DEFAULT_KMS_KEY, **context}
     if encryption.mode != SSE_C:
         return {_MODE: encryption.mode}
     key: CustomerKey | None = call.environ.get(keys.WRITE_KEY) or call.environ.get(keys.READ_KEY)

@@ -74,7 +74,6 @@ _REFUSED = {
         f"HTTP_X_AMZ_CHECKSUM_{name}": "this checksum algorithm"
         for name in ("MD5", "SHA512", "XXHASH3", "XXHASH64", "XXHASH128")
     },
-    "HTTP_X_AMZ_SERVER_SIDE_ENCRYPTION_CONTEXT": "encryption contexts",
 }
 _REFUSED_KEYS = frozenset(_REFUSED)
 _DISABLED_VALUES = frozenset({"", "false", "OFF"})

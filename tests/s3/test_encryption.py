@@ -137,7 +137,6 @@ INVALID = {
     "key id with AES256": ({SSE: "AES256", KEY_ID: KMS_KEY}, "InvalidArgument"),
     "unknown key": ({SSE: "aws:kms", KEY_ID: "no-such-key"}, "KMS.NotFoundException"),
     "malformed key id": ({SSE: "aws:kms", KEY_ID: f"{KMS_KEY}; salt=1"}, "InvalidArgument"),
-    "context": ({SSE: "aws:kms", f"{SSE}-context": "e30="}, "NotImplemented"),
     "dual layer": ({SSE: "aws:kms:dsse"}, "NotImplemented"),
     "sse-c with sse-s3": ({**OURS, SSE: "AES256"}, "InvalidArgument"),
     "sse-c without digest": ({ALGORITHM: "AES256", KEY: OURS[KEY]}, "InvalidArgument"),
@@ -151,7 +150,7 @@ INVALID = {
 @pytest.mark.parametrize(("headers", "code"), INVALID.values(), ids=INVALID)
 @case_needs_tls
 @minio_differs("kms:KeyNotFound", OWN_CODE, cases="unknown key|malformed key")
-@minio_differs("NotImplemented", "objstore lacks these features, and says so.", cases="context|dual layer")
+@minio_differs("NotImplemented", "objstore lacks this feature, and says so.", cases="dual layer")
 def test_invalid_headers_store_nothing(main, key, headers, code):
     assert main.put(key, b"x", headers).code == code
     assert main.ask("POST", f"{key}?uploads", b"", headers).code == code

@@ -138,7 +138,6 @@ def test_what_nobody_serves_is_refused_before_anything_is_asked(method, target):
 @pytest.mark.parametrize(
     "name",
     [
-        "x-amz-server-side-encryption-context",
         "x-amz-object-lock-mode",
         "x-amz-write-offset-bytes",
     ],
