@@ -77,12 +77,13 @@ class S3Site:
     """A client of the S3 operations.
 
     swift: A Swift API client of the same site.
+    inside: As for FilteredClient.
     settings: Options of [filter:s3api].
     deleted_later: The (container, object) pairs that were queued for the expirer.
     """
 
-    def __init__(self, proxy, account="AUTH_a", **settings):
-        self.swift = FilteredClient(proxy, outside=self._front)
+    def __init__(self, proxy, account="AUTH_a", inside=lambda app: app, **settings):
+        self.swift = FilteredClient(proxy, inside=inside, outside=self._front)
         self._key = AccessKey("id", "secret", account, "owner", "owner:me", lambda environ: None)
         self._settings, problems = S3Settings.from_pairs(settings)
         assert not problems
