@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from importlib import resources
+from importlib.resources.abc import Traversable
 
 from objstore.core.http.conditional import Conditions, PreconditionResult
 from objstore.http.status import HTTPStatus
@@ -49,8 +50,7 @@ class PageFiles:
 
     @classmethod
     def of_package(cls) -> PageFiles:
-        folder = resources.files(__package__).joinpath("pages")
-        return cls({file.name: file.read_bytes() for file in folder.iterdir() if file.is_file()})
+        return cls(dict(_files_in(resources.files(__package__).joinpath("pages"))))
 
     def __contains__(self, path: str) -> bool:
         return path in self._files
@@ -79,6 +79,15 @@ class PageFiles:
         if any(coding.lower() == "gzip" and quality for coding, quality in request.accept_encoding.parsed or ()):
             return response_of(HTTPStatus.OK, {**headers, "Content-Encoding": "gzip"}, file.packed)
         return response_of(HTTPStatus.OK, headers, file.data)
+
+
+def _files_in(folder: Traversable, prefix: str = "") -> Iterator[tuple[str, bytes]]:
+    """Yields the relative path and the content of every file below a folder."""
+    for each in folder.iterdir():
+        if each.is_dir():
+            yield from _files_in(each, f"{prefix}{each.name}/")
+        else:
+            yield prefix + each.name, each.read_bytes()
 
 
 @dataclass(frozen=True, slots=True)

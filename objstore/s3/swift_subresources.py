@@ -5,7 +5,8 @@
     POST /v1/ACCOUNT/CONTAINER?s3=policy&method=DELETE    runs DELETE /BUCKET?policy
 
 `key` selects an object, and `versionId` one of its versions. The request runs S3's own operation and is authorized as
-that operation's action. Bodies, responses and errors have S3's format.
+that operation's action. Bodies, responses and errors have S3's format. s3/operations/console.py adds operations that S3
+lacks.
 
 Changes use POST, because a server without this feature would treat a PUT or DELETE as one of the container itself.
 """
@@ -21,9 +22,10 @@ from objstore.http.wsgi.response import Response
 from objstore.s3.auth.authentication import payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
+from objstore.s3.operations.console import CONSOLE_OPERATIONS
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target
-from objstore.s3.routes import check_headers, operation_of
+from objstore.s3.routes import check_headers, level, operation_of
 from objstore.s3.settings import S3Settings
 
 PARAMETER = "s3"
@@ -61,8 +63,9 @@ class SwiftSubresources:
         if not token:
             raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
         method = _method(environ, query)
-        s3_query = _s3_query(query)
-        operation = operation_of(method, target, s3_query)
+        own = CONSOLE_OPERATIONS.get((method, level(target), query[PARAMETER]))
+        s3_query = _version_query(query) if own else _s3_query(query)
+        operation = (lambda call: own(call, with_token)) if own else operation_of(method, target, s3_query)
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.
         s3_environ = {**environ, "REQUEST_METHOD": method}
         check_headers(s3_environ)
@@ -89,4 +92,8 @@ def _s3_query(query: Mapping[str, str]) -> dict[str, str]:
     name = query[PARAMETER]
     if name not in SETTINGS:
         raise S3Error("InvalidArgument", f"{PARAMETER} must be one of {', '.join(sorted(SETTINGS))}.")
-    return {name: ""} | ({"versionId": query["versionId"]} if "versionId" in query else {})
+    return {name: ""} | _version_query(query)
+
+
+def _version_query(query: Mapping[str, str]) -> dict[str, str]:
+    return {"versionId": query["versionId"]} if "versionId" in query else {}

@@ -130,19 +130,31 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
             person.ticks(f"Select {name}")
         person.sees("2 items selected")
 
-    def policy() -> None:
+    def settings() -> None:
         person.presses("Clear the selection")
-        person.presses("Policy")
+        person.presses("Settings")
+        person.sees("No policy")
+        person.sees_no("Loading")
+
+    def policy() -> None:
+        person.presses("Edit policy")
         person.chooses_option("Add an example statement", "Anyone may download")
 
-    def settings() -> None:
+    def public() -> None:
         person.presses("Cancel")
-        person.presses("Settings")
-        person.ticks("Allow public read access")
-        person.sees("swift post photos")
+        person.presses("Edit public access")
+        person.chooses_option("Access without a login", "Anyone can download objects")
+        person.sees("--public read")
+
+    def encryption() -> None:
+        person.presses("Cancel")
+        person.presses("Edit encryption")
+        person.chooses_option("Encryption", "A named key (SSE-KMS)")
+        person.sees("--encryption kms:")
 
     def object_() -> None:
         person.presses("Cancel")
+        person.presses("Close")
         person.presses("sunset.png")
         until(lambda: person.runs("return (document.querySelector('dialog img') || {}).naturalWidth > 0"), "a picture")
 
@@ -234,8 +246,10 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         "buckets": buckets,
         "objects": objects,
         "selection": selection,
-        "policy": policy,
         "settings": settings,
+        "policy": policy,
+        "public": public,
+        "encryption": encryption,
         "object": object_,
         "share": share,
         "access": access,

@@ -21,7 +21,8 @@ def test_rules_are_added_edited_and_removed_and_others_are_kept(owner, ask):
     body = f"<LifecycleConfiguration>{TAGGED}</LifecycleConfiguration>".encode()
     assert ask("POST", "/aging", body, query="?s3=lifecycle&method=PUT")[0] == 200
     owner.goes_to("#/in/aging")
-    owner.presses("Lifecycle")
+    owner.presses("Settings")
+    owner.presses("Edit lifecycle")
     owner.sees("It is kept unchanged.")
     owner.presses("Add a rule")
     owner.types("Prefix", "logs/<&>")
@@ -35,13 +36,14 @@ def test_rules_are_added_edited_and_removed_and_others_are_kept(owner, ask):
         assert part in stored
     assert "<Tag><Key>a=b</Key><Value>c</Value></Tag>" in stored and "<Days>9<" in stored
 
-    owner.presses("Lifecycle")
+    owner.presses("Edit lifecycle")
     owner.types("Expire objects after (days)", "")
     owner.ticks("Enabled")
     stored = save()
     assert "<Days>30<" not in stored and "<NoncurrentDays>7<" in stored and "Disabled" in stored
+    owner.sees("2 rules, 1 disabled")
 
-    owner.presses("Lifecycle")
+    owner.presses("Edit lifecycle")
     owner.sees("Remove the rule")
     owner.runs("document.querySelectorAll('dialog fieldset button').forEach((button) => button.click())")
     save()

@@ -188,7 +188,7 @@ def test_a_name_is_text_wherever_it_stands(owner, ask, tmp_path, name):
     owner.sees("of 1 file uploaded")
     owner.presses("Settings")
     is_text(container)
-    owner.presses("Cancel")
+    owner.presses("Close")
     for button in ("Share", "Expire", "Delete"):
         owner.presses(name)
         is_text()
@@ -231,47 +231,6 @@ def test_search_shows_what_begins_so_and_a_folder_is_deleted_with_all_that_is_in
     owner.presses("Delete")
     until(lambda: owner.names() == ["apple", "apricot", "banana"], "the folder is gone")
     assert [ask("HEAD", f"/c/{name}")[0] for name in ("docs/1", "docs/sub/2", "banana")] == [404, 404, 200]
-
-
-@pytest.mark.long
-def test_a_container_is_shared_limited_and_told_to_keep_versions(owner, user, ask, cluster):
-    ask("PUT", "/c")
-    ask("PUT", "/c/o", b"x" * 100)
-    where = f"{cluster.login(user).path}/c/o"
-    assert cluster.raw_request("GET", where)[0] == 401
-    owner.goes_to("#/in/c")
-    owner.presses("Settings")
-    owner.ticks("Allow public read access")
-    owner.types("Users with write access", "friends:bob friends:eve")
-    owner.types("Quota (objects)", "1")
-    owner.ticks("Keep earlier versions of replaced and deleted objects")
-    owner.sees("swift post c -H 'X-Container-Read: .r:*,.rlistings' -H")
-    owner.presses("Save")
-    until(lambda: cluster.raw_request("GET", where)[0] == 200, "everybody may read it")
-    headers = ask("HEAD", "/c")[1]
-    assert (headers["x-container-write"], headers["x-versions-enabled"]) == ("friends:bob,friends:eve", "True")
-    assert ask("PUT", "/c/second", b"x")[0] == 413
-    owner.presses("Settings")
-    owner.ticks("Allow public read access")
-    owner.types("Quota (objects)", "")
-    owner.presses("Save")
-    until(lambda: cluster.raw_request("GET", where)[0] == 401, "nobody else may read it")
-    until(lambda: ask("PUT", "/c/second", b"x")[0] == 201, "there is no limit")
-    assert ask("HEAD", "/c")[1]["x-container-write"] == "friends:bob,friends:eve"
-    assert owner.complaints() == []
-
-
-@pytest.mark.long
-def test_sharing_warns_when_the_bucket_name_is_taken(owner, ask, cluster):
-    admin = cluster.login()
-    public = {"X-Auth-Token": admin.token, "X-Container-Read": ".r:*"}
-    assert cluster.raw_request("PUT", f"{admin.path}/holidays", headers=public)[0] == 201
-    ask("PUT", "/holidays")
-    owner.goes_to("#/in/holidays")
-    owner.presses("Settings")
-    owner.ticks("Allow public read access")
-    owner.presses("Save")
-    owner.sees("Another account has an S3 bucket with this name")
 
 
 @pytest.mark.long

@@ -4,7 +4,7 @@ import { quoted } from "./commands.js";
 import { commandNote, openDialog } from "./dialogs.js";
 import { element, nameOf, searchField } from "./dom.js";
 
-/** @typedef {{right: string, is_allowed: boolean, text: string}} Right */
+/** @typedef {{right: string, is_allowed: boolean, text: string, names: string[]}} Right */
 
 const RIGHTS = /** @type {Record<string, string>} */ ({ read: "Read", write: "Write", delete: "Delete", list: "List" });
 

@@ -29,7 +29,7 @@ import { RequestError, fetchOk } from "./requests.js";
  * A bucket's main settings, and the user's rights in it: "list", "read", "write" and "delete".
  *
  * @typedef {{rights: string[], is_owner: boolean, can_sign: boolean, is_public: boolean, is_versioned: boolean,
- *     quota_bytes: number | null, quota_count: number | null}} Summary
+ *     may_have_public_objects: boolean, quota_bytes: number | null, quota_count: number | null}} Summary
  */
 
 const SESSION = "objstore.session";
@@ -441,6 +441,6 @@ function wireText(text) {
  *
  * @param {string} wire
  */
-function textOf(wire) {
+export function textOf(wire) {
     return new TextDecoder().decode(Uint8Array.from(wire, (character) => character.charCodeAt(0)));
 }

@@ -7,6 +7,7 @@ import { element, icon, nameOf } from "./dom.js";
 import { downloadObject } from "./downloads.js";
 import { qrPicture } from "./qr_code.js";
 import { orIfForbidden } from "./requests.js";
+import { encryptionOf } from "./settings/encryption.js";
 import { openTags } from "./tags_dialog.js";
 import { dateText, sizeText } from "./text.js";
 
@@ -41,8 +42,8 @@ export function openObject(account, container, row, may, { remove, changed }) {
         "footer",
         {},
         element("button", { type: "button", hidden: !may.remove, click: () => (dialog.close(), remove()) }, icon("remove"), "Delete"),
-        element("button", { type: "button", hidden: !may.sign, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
-        element("button", { type: "button", class: "main", click: download }, icon("download"), "Download"),
+        element("button", { type: "button", class: "needs-content", hidden: !may.sign, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
+        element("button", { type: "button", class: "main needs-content", click: download }, icon("download"), "Download"),
     );
     const name = element("p", {}, nameOf(row.name, "whole"));
     const expiry = element("button", { type: "button", hidden: !may.write || !may.remove, click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
@@ -75,7 +76,15 @@ export function openObject(account, container, row, may, { remove, changed }) {
     }
 
     void attempt(async () => {
-        preview.replaceChildren(...(await previewOf(account, container, row, may.sign)));
+        // A proxy without the S3 API cannot report the encryption. The line is then left out.
+        const encryption = await encryptionOf(account, container, row.name).catch(() => null);
+        facts.append(...pairs(encryption ? { Encryption: encryption.text } : {}));
+        if (encryption?.needsClientKey) {
+            message.textContent = "Only an S3 client that has the object's key can read it.";
+            footer.querySelectorAll(".needs-content").forEach((button) => button.setAttribute("disabled", ""));
+        } else {
+            preview.replaceChildren(...(await previewOf(account, container, row, may.sign)));
+        }
     });
     void attempt(async () => {
         const { metadata, deletedAt } = await account.metadata(container, row.name);

@@ -2,19 +2,16 @@
 
 import { openAccess } from "./access_dialog.js";
 import { badgesOf } from "./badges.js";
-import { openSettings } from "./bucket_dialog.js";
 import { aws, objstore } from "./commands.js";
 import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { downloadArchive, downloadObject } from "./downloads.js";
 import { openObject } from "./object_dialog.js";
-import { openLifecycle } from "./lifecycle_dialog.js";
-import { openPolicy } from "./policy_dialog.js";
 import { removeBelow, removeObjects } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
 import { Selection, keyOf } from "./selection.js";
-import { openTags } from "./tags_dialog.js";
+import { openSettings } from "./settings/table.js";
 import { countText, dateText, sizeText } from "./text.js";
 import { chosenFiles, droppedFiles } from "./uploads.js";
 
@@ -220,11 +217,8 @@ export function objectsView(account, uploads, container, folder) {
     const ofBucket = element(
         "div",
         { class: "buttons", hidden: true },
-        element("button", { type: "button", click: () => void openTags(account, container) }, "Tags"),
         element("button", { type: "button", click: () => openAccess(account, container) }, "Access"),
-        element("button", { type: "button", click: () => void openPolicy(account, container, describe) }, "Policy"),
-        element("button", { type: "button", click: () => void openLifecycle(account, container) }, "Lifecycle"),
-        element("button", { type: "button", click: () => void openSettings(account, container, describe) }, "Settings"),
+        element("button", { type: "button", click: () => openSettings(account, container, describe) }, "Settings"),
     );
     const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");
     const ofWriters = [newFolder, chooser("Upload folder", true), chooser("Upload files", false)];

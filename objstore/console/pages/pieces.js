@@ -4,9 +4,11 @@
 // CONTAINER_segments/OBJECT/objstore/<modified>-<size>-<segment size>/<number>
 
 import { mayKeepVersions } from "./removal.js";
+import { orIfForbidden } from "./requests.js";
 
 /** @typedef {import("./account.js").Account} Account */
 
+const PUBLIC_READ_STATEMENT = "ObjstorePublicRead";
 const ENDING = "_segments";
 const CONTAINER_NAME_MAX = 256;
 
@@ -25,7 +27,10 @@ export async function containerOfPieces(account, container) {
     const pieces = containerOf(container);
     if (!(await account.head(pieces))) {
         const policy = (await account.head(container))?.get("x-storage-policy");
-        await account.ask("PUT", pieces, { headers: policy ? { "X-Storage-Policy": policy } : {} });
+        // A bucket's policy does not cover this container, so public access needs an ACL here, as in `objstore cp`.
+        const report = await account.access(container, "", "").catch(orIfForbidden(null));
+        const isPublic = report?.rights.some((each) => each.is_allowed && each.names.includes(PUBLIC_READ_STATEMENT));
+        await account.ask("PUT", pieces, { headers: { ...(policy && { "X-Storage-Policy": policy }), ...(isPublic && { "X-Container-Read": ".r:*" }) } });
     }
     return pieces;
 }

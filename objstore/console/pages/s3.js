@@ -3,6 +3,9 @@
 
 import { RequestError, meaningOf } from "./requests.js";
 
+/** The code of the S3Error for a GET at a proxy that does not serve the S3 API. */
+export const NO_S3_API = "NoS3Api";
+
 /** An error of the S3 API. `code` is its name there, such as "NoSuchBucketPolicy". */
 export class S3Error extends RequestError {
     /**
@@ -42,6 +45,10 @@ export async function s3Request(account, method, bucket, subresource, { body, he
     const { status, responseText: text } = request;
     const xml = text.startsWith("<") ? request.responseXML : null; // Parsing an empty body would log an error.
     if (status >= 200 && status < 300) {
+        // Such a proxy ignores the query, and responds with the container's listing.
+        if (method === "GET" && request.getResponseHeader("content-type")?.startsWith("text/plain")) {
+            throw new S3Error("This needs the S3 API, which the cluster does not serve.", status, NO_S3_API);
+        }
         return { text, xml };
     }
     if (status === 403) {
@@ -50,4 +57,40 @@ export async function s3Request(account, method, bucket, subresource, { body, he
     }
     const field = (/** @type {string} */ name) => xml?.querySelector(name)?.textContent ?? "";
     throw new S3Error(field("Message") || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));
+}
+
+/**
+ * Returns an error handler that yields null for an S3Error with this code, and rethrows any other error.
+ *
+ * @param {string} code such as "NoSuchBucketPolicy"
+ * @returns {(error: unknown) => null}
+ */
+export function orIfAbsent(code) {
+    return (error) => {
+        if (error instanceof S3Error && error.code === code) {
+            return null;
+        }
+        throw error;
+    };
+}
+
+/**
+ * Returns an XML element as text.
+ *
+ * @param {string} name
+ * @param {string} content XML
+ */
+export const tag = (name, content) => `<${name}>${content}</${name}>`;
+
+/** Escapes text for the content of an XML element. @param {string} text */
+export const escaped = (text) => text.replace(/[&<>\r]/g, (character) => `&#${character.charCodeAt(0)};`);
+
+/**
+ * Returns an element of a response as text, without namespaces.
+ *
+ * @param {Element} node
+ * @returns {string}
+ */
+export function serialized(node) {
+    return tag(node.localName, node.children.length > 0 ? [...node.children].map(serialized).join("") : escaped(node.textContent ?? ""));
 }

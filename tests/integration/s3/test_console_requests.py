@@ -63,3 +63,25 @@ def test_a_user_finds_exactly_the_buckets_that_are_shared_with_them(site):
         assert site.swift(MEMBER, "GET", f"/{name}", query="bucket-summary").status == 403
     summary = json.loads(site.swift(MEMBER, "GET", "/s-both", query="bucket-summary").body)
     assert (summary["rights"], summary["is_owner"], summary["is_public"]) == (["list", "read"], False, True)
+
+
+def test_only_the_owner_sets_the_public_level_which_replaces_a_public_acl(site):
+    def put_level(who, level):
+        return site.swift(who, "POST", f"/{name}", level, "s3=publicLevel&method=PUT").status
+
+    name = site.bucket()
+    assert site.s3(MAIN, "PUT", f"/{name}?acl", x_amz_acl="public-read-write").status == 200
+    assert site.s3(None, "PUT", f"/{name}/o", b"x").status == 200
+    assert [put_level(who, b"no") for who in (MEMBER, ALT, None)] == [403] * 3
+    assert [put_level(MAIN, level) for level in (b"write", b"\xff", b"", b"List\r\n")] == [400, 400, 400, 204]
+    assert (site.s3(None, "GET", f"/{name}").status, site.s3(None, "PUT", f"/{name}/o", b"x").status) == (200, 403)
+    assert put_level(MAIN, b"no") == 204
+    assert (site.s3(None, "GET", f"/{name}").status, site.s3(MAIN, "GET", f"/{name}?policy").status) == (403, 404)
+
+
+def test_only_a_reader_learns_the_encryption_of_an_object(site):
+    name = site.bucket()
+    site.s3(MAIN, "PUT", f"/{name}/o", b"x")
+    cases = ((MAIN, "&key=o"), (MAIN, "&key=missing"), (MAIN, ""), (MEMBER, "&key=o"), (ALT, "&key=missing"))
+    found = [site.swift(who, "GET", f"/{name}", query=f"s3=objectEncryption{key}").status for who, key in cases]
+    assert found == [200, 404, 400, 403, 403]

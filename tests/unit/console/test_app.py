@@ -68,8 +68,9 @@ def test_every_file_of_a_page_is_served_guarded_and_not_sent_twice(made):
     app = made()
     front = call(app, "GET", "/", HOST)
     (folder,) = {path.rpartition("/")[0] for path in named_by(front.body.decode())}
-    files = {path.name for path in (ROOT / "objstore/console/pages").iterdir()} - {"index.html"}
-    assert {"main.js", "style.css"} <= files
+    pages = ROOT / "objstore/console/pages"
+    files = {path.relative_to(pages).as_posix() for path in pages.rglob("*.*")} - {"index.html"}
+    assert {"main.js", "style.css", "settings/table.js"} <= files
     for target in ["/", *(f"{folder}/{name}" for name in files)]:
         answer = call(app, "GET", target, HOST)
         assert answer.status == 200 and answer.body, target
@@ -113,7 +114,7 @@ def test_what_the_form_to_log_in_needs_is_asked_for_at_once():
 
 
 def test_nothing_of_the_pages_makes_markup_of_text_or_comes_from_elsewhere():
-    for path in (ROOT / "objstore/console/pages").iterdir():
+    for path in (ROOT / "objstore/console/pages").rglob("*.*"):
         text = path.read_text().replace("http://www.w3.org/2000/svg", "")
         found = re.findall(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(|https?://\w| style=", text)
         assert not found, path.name

@@ -1,9 +1,12 @@
 // The editor of a bucket's lifecycle rules. A rule that has more than the form can show is saved unchanged.
 
-import { aws } from "./commands.js";
-import { commandNote, openForm } from "./dialogs.js";
-import { element, nameOf } from "./dom.js";
-import { S3Error, s3Request } from "./s3.js";
+import { aws } from "../commands.js";
+import { commandNote, openForm } from "../dialogs.js";
+import { element, nameOf } from "../dom.js";
+import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
+import { countText } from "../text.js";
+
+/** @typedef {import("./table.js").Feature} Feature */
 
 /** The actions that the form edits: the label, the XML element, and its child that holds the days. */
 const ACTIONS = [
@@ -15,13 +18,15 @@ const EDITABLE = ["ID", "Status", "Prefix", "Filter", "Filter/Prefix", ...ACTION
 
 /** @typedef {{node: HTMLElement, xml: () => string, hasAction: () => boolean}} RuleForm */
 
-/**
- * Opens the editor. Throws RequestError if the rules cannot be read.
- *
- * @param {import("./account.js").Account} account
- * @param {string} bucket
- */
-export async function openLifecycle(account, bucket) {
+/** @type {Feature["state"]} */
+export async function state(account, bucket) {
+    const rules = await storedRules(account, bucket);
+    const disabled = rules.filter((rule) => rule.querySelector("Status")?.textContent === "Disabled").length;
+    return rules.length === 0 ? "No rules" : countText(rules.length, "rule") + (disabled ? `, ${disabled} disabled` : "");
+}
+
+/** @type {Feature["edit"]} */
+export async function edit(account, bucket, saved) {
     /** @type {Set<RuleForm>} */
     const rules = new Set();
     const list = element("div", { class: "fields" });
@@ -54,28 +59,22 @@ export async function openLifecycle(account, bucket) {
             }
             const body = `<LifecycleConfiguration>${wanted()}</LifecycleConfiguration>`;
             await (rules.size > 0 ? s3Request(account, "PUT", bucket, "lifecycle", { body }) : s3Request(account, "DELETE", bucket, "lifecycle"));
+            saved();
         },
     });
     dialog.classList.add("wide");
 }
 
 /**
- * @param {import("./account.js").Account} account
+ * @param {import("../account.js").Account} account
  * @param {string} bucket
  */
 async function storedRules(account, bucket) {
-    try {
-        const { xml } = await s3Request(account, "GET", bucket, "lifecycle");
-        if (xml === null) {
-            throw new Error("The lifecycle rules cannot be read.");
-        }
-        return [...xml.querySelectorAll("Rule")];
-    } catch (error) {
-        if (error instanceof S3Error && error.code === "NoSuchLifecycleConfiguration") {
-            return [];
-        }
-        throw error;
+    const response = await s3Request(account, "GET", bucket, "lifecycle").catch(orIfAbsent("NoSuchLifecycleConfiguration"));
+    if (response?.xml === null) {
+        throw new Error("The lifecycle rules cannot be read.");
     }
+    return [...(response?.xml.querySelectorAll("Rule") ?? [])];
 }
 
 /**
@@ -125,18 +124,3 @@ function keptRule(stored) {
  * @param {...HTMLElement} content
  */
 const ruleBox = (name, ...content) => element("fieldset", { class: "rule" }, element("legend", {}, nameOf(name)), ...content);
-/**
- * @param {string} name
- * @param {string} content XML
- */
-const tag = (name, content) => `<${name}>${content}</${name}>`;
-/** @param {string} text */
-const escaped = (text) => text.replace(/[&<>\r]/g, (character) => `&#${character.charCodeAt(0)};`);
-
-/**
- * @param {Element} node
- * @returns {string}
- */
-function serialized(node) {
-    return tag(node.localName, node.children.length > 0 ? [...node.children].map(serialized).join("") : escaped(node.textContent ?? ""));
-}

@@ -1,9 +1,12 @@
 // The editor of a bucket's policy. The server validates the policy when it is saved, and stores only a valid one.
 
-import { aws } from "./commands.js";
-import { commandNote, openForm } from "./dialogs.js";
-import { element, nameOf } from "./dom.js";
-import { S3Error, s3Request } from "./s3.js";
+import { aws } from "../commands.js";
+import { commandNote, openForm } from "../dialogs.js";
+import { element, nameOf } from "../dom.js";
+import { orIfAbsent, s3Request } from "../s3.js";
+import { countText } from "../text.js";
+
+/** @typedef {import("./table.js").Feature} Feature */
 
 const USER = { AWS: "arn:aws:iam::ACCOUNT:user/USER" };
 const READS = ["s3:ListBucket", "s3:GetObject"];
@@ -13,14 +16,14 @@ const EXAMPLES = {
     "One user may read and write": { Principal: USER, Action: [...READS, "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload"] },
 };
 
-/**
- * Opens the editor. Throws RequestError if the policy cannot be read.
- *
- * @param {import("./account.js").Account} account
- * @param {string} bucket
- * @param {() => void} changed
- */
-export async function openPolicy(account, bucket, changed) {
+/** @type {Feature["state"]} */
+export async function state(account, bucket) {
+    const text = await storedPolicy(account, bucket);
+    return text ? countText([JSON.parse(text).Statement].flat().length, "statement") : "No policy";
+}
+
+/** @type {Feature["edit"]} */
+export async function edit(account, bucket, changed) {
     const before = await storedPolicy(account, bucket);
     const editor = element("textarea", { rows: 16, wrap: "off", spellcheck: "false", autocapitalize: "none", placeholder: "The bucket has no policy. Paste one, or add an example." });
     editor.value = before;
@@ -69,17 +72,10 @@ export async function openPolicy(account, bucket, changed) {
 /**
  * Returns the policy, or "" if there is none. A policy that was stored as one line is indented.
  *
- * @param {import("./account.js").Account} account
+ * @param {import("../account.js").Account} account
  * @param {string} bucket
  */
 async function storedPolicy(account, bucket) {
-    try {
-        const text = (await s3Request(account, "GET", bucket, "policy")).text.trim();
-        return text.includes("\n") ? text.replaceAll("\r\n", "\n") : JSON.stringify(JSON.parse(text), null, 2);
-    } catch (error) {
-        if (error instanceof S3Error && error.code === "NoSuchBucketPolicy") {
-            return "";
-        }
-        throw error;
-    }
+    const text = (await s3Request(account, "GET", bucket, "policy").catch(orIfAbsent("NoSuchBucketPolicy")))?.text.trim() ?? "";
+    return text === "" || text.includes("\n") ? text.replaceAll("\r\n", "\n") : JSON.stringify(JSON.parse(text), null, 2);
 }

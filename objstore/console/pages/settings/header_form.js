@@ -1,0 +1,45 @@
+// The editor of settings that are headers of the container in the Swift API.
+
+import { textOf } from "../account.js";
+import { quoted } from "../commands.js";
+import { commandNote, openForm } from "../dialogs.js";
+import { element, nameOf } from "../dom.js";
+
+/**
+ * Returns a function that gives the value of a container's header, or "". Throws RequestError.
+ *
+ * @param {import("../account.js").Account} account
+ * @param {string} bucket
+ */
+export async function storedHeaders(account, bucket) {
+    const { headers } = await account.ask("HEAD", bucket);
+    return (/** @type {string} */ name) => textOf(headers.get(name) ?? "");
+}
+
+/**
+ * Opens a form that saves only the headers that the user has changed.
+ *
+ * @param {import("../account.js").Account} account
+ * @param {string} bucket
+ * @param {object} options
+ * @param {string} options.title
+ * @param {HTMLElement[]} options.fields
+ * @param {() => Record<string, string>} options.wanted returns the values of the fields by header name
+ * @param {() => string[]} [options.commands] returns equivalent commands, which are shown before that of `swift`
+ * @param {(response: Response) => void} options.saved
+ */
+export function openHeaderForm(account, bucket, { title, fields, wanted, commands = () => [], saved }) {
+    const before = wanted();
+    const changes = () => Object.entries(wanted()).filter(([name, value]) => value !== before[name]);
+    const command = commandNote(async () => {
+        const swift = ["swift post", quoted(bucket), ...changes().map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`)].join(" ");
+        return changes().length > 0 ? [...commands(), ...(account.isOwn ? [swift] : [])] : [];
+    });
+    openForm({
+        title,
+        content: [element("p", {}, nameOf(bucket, "whole")), ...fields, command.node],
+        action: "Save",
+        isReady: () => (command.update(), changes().length > 0),
+        run: async () => saved(await account.change(bucket, Object.fromEntries(changes()))),
+    });
+}

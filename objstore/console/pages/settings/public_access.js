@@ -1,0 +1,79 @@
+// What anonymous clients may do, whether a policy or an ACL allows it. The levels are those of `objstore bucket set --public`.
+
+import { objstore } from "../commands.js";
+import { commandNote, openForm } from "../dialogs.js";
+import { element, nameOf } from "../dom.js";
+import { NO_S3_API, orIfAbsent, s3Request } from "../s3.js";
+import { PUBLIC_ENTRIES, storedAcls } from "./sharing.js";
+
+/** @typedef {import("./table.js").Feature} Feature */
+
+const LEVELS = {
+    no: "Private",
+    read: "Anyone can download objects",
+    list: "Anyone can list and download objects",
+    write: "Anyone can upload or delete objects",
+    custom: "The policy or the ACL grants some access to everyone",
+};
+/** The levels that can be set. The position of each is the number of PUBLIC_ENTRIES that express it in a Swift ACL. */
+const SETTABLE = ["no", "read", "list"];
+
+/**
+ * @param {import("../account.js").Account} account
+ * @param {string} bucket
+ * @returns {Promise<{level: keyof typeof LEVELS, hasObjectAcls: boolean}>}
+ */
+async function storedLevel(account, bucket) {
+    const [report, summary] = await Promise.all([account.access(bucket, "", ""), account.summary(bucket)]);
+    const may = (/** @type {string} */ name) => report.rights.some((each) => each.right === name && each.is_allowed);
+    const level = may("write") || may("delete") ? "write" : may("read") ? (may("list") ? "list" : "read") : summary.is_public ? "custom" : "no";
+    return { level, hasObjectAcls: summary.may_have_public_objects };
+}
+
+/** @type {Feature["state"]} */
+export async function state(account, bucket) {
+    return LEVELS[(await storedLevel(account, bucket)).level];
+}
+
+/** @type {Feature["edit"]} */
+export async function edit(account, bucket, changed) {
+    const { level, hasObjectAcls } = await storedLevel(account, bucket);
+    const offered = Object.entries(LEVELS).filter(([value]) => SETTABLE.includes(value) || value === level);
+    const wanted = element("select", {}, ...offered.map(([value, text]) => element("option", { value, selected: value === level }, text)));
+    const notes = [
+        "Saving replaces everything that the policy and the ACLs grant to everyone. Grants to particular users are kept, and so are shared links.",
+        ...(hasObjectAcls ? ["Objects that have a public ACL of their own stay public."] : []),
+    ];
+    const command = commandNote(async () => (wanted.value === level ? [] : objstore(account, "bucket", "set", bucket, "--public", wanted.value)));
+    openForm({
+        title: "Public access",
+        content: [element("p", {}, nameOf(bucket, "whole")), element("label", {}, "Access without a login", wanted), element("p", { class: "faint" }, notes.join(" ")), command.node],
+        action: "Save",
+        isReady: () => (command.update(), wanted.value !== level),
+        async run() {
+            await save(account, bucket, wanted.value);
+            changed();
+            const now = (await storedLevel(account, bucket)).level;
+            if (now !== wanted.value) {
+                throw new Error(`The setting was saved, but another rule overrides it. The bucket's state is “${LEVELS[now]}”. Open Access to see which rule decides.`);
+            }
+        },
+    });
+}
+
+/**
+ * Sets a level. A cluster without the S3 API has no policies, so the Swift ACL is used there.
+ *
+ * @param {import("../account.js").Account} account
+ * @param {string} bucket
+ * @param {string} level
+ */
+async function save(account, bucket, level) {
+    const hasS3 = await s3Request(account, "GET", bucket, "versioning").catch(orIfAbsent(NO_S3_API));
+    if (hasS3) {
+        await s3Request(account, "PUT", bucket, "publicLevel", { body: level });
+    } else {
+        const users = (await storedAcls(account, bucket)).readers.filter((each) => !each.startsWith(".r:"));
+        await account.change(bucket, { "X-Container-Read": [...PUBLIC_ENTRIES.slice(0, SETTABLE.indexOf(level)), ...users].join(",") });
+    }
+}

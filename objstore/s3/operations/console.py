@@ -1,0 +1,103 @@
+"""Operations for which S3 has no request. The console reaches them through s3/swift_subresources.py.
+
+PUT ?s3=publicLevel               The body is no, read or list, as for `objstore bucket set --public`.
+GET ?s3=objectEncryption&key=K    The object's encryption, which HeadObject hides without a customer's key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from xml.etree.ElementTree import Element
+
+from objstore.core.encryption import DEFAULT_KMS_KEY, ENCRYPTION, SSE_KMS, ObjectEncryption
+from objstore.core.names import text_of, wsgi_of
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import WSGIApp
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import SubResponse, child_environ
+from objstore.http.wsgi.subrequest import call as send
+from objstore.s3.access import acls, policies
+from objstore.s3.access.public_level import NO_POLICY, READ_ACL, SETTABLE_LEVELS, set_level
+from objstore.s3.call import SOURCE, S3Call, query_of_version
+from objstore.s3.protocol.documents import Content, document, parsed
+from objstore.s3.protocol.errors import S3Error
+
+_LEVEL_BYTES_MAX = 64
+_OF_ACCESS = {**policies.OPERATIONS, **acls.OPERATIONS}
+
+
+def object_encryption(call: S3Call, app: WSGIApp) -> Response:
+    """Reports an object's encryption to a caller who may read the object. Raises S3Error."""
+    response = call.subrequest("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
+    if not response.is_success:
+        raise call.failure(response)
+    response.discard()
+    found = ObjectEncryption.load(response.headers.get(ENCRYPTION))
+    content: list[tuple[str, Content]] = [] if found is None else [("SSEAlgorithm", found.mode)]
+    if found is not None and found.mode == SSE_KMS:
+        content.append(("KMSMasterKeyID", found.key or DEFAULT_KMS_KEY))
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("ObjectEncryption", content))
+
+
+def put_public_level(call: S3Call, app: WSGIApp) -> Response:
+    """Sets the access that everyone has. Each step is authorized as the request that it is. Raises S3Error."""
+    level = call.body(_LEVEL_BYTES_MAX).decode(errors="replace").strip().lower()
+    if level not in SETTABLE_LEVELS:
+        raise S3Error("InvalidArgument", f"The body must be one of {', '.join(SETTABLE_LEVELS)}.")
+    set_level(_TokenRequests(call, app), call.bucket, level)
+    return Response(HTTPStatus.NO_CONTENT)
+
+
+@dataclass(frozen=True, slots=True)
+class _TokenRequests:
+    """The AccessRequests of a caller with a token, which `app` adds to each request. Every method raises S3Error."""
+
+    call: S3Call
+    app: WSGIApp
+
+    def policy(self) -> bytes | None:
+        try:
+            return self._s3("GET", "policy")
+        except S3Error as error:
+            if error.code != NO_POLICY:
+                raise
+            return None
+
+    def acl(self) -> Element:
+        return parsed(self._s3("GET", "acl"), "AccessControlPolicy")
+
+    def change(self, method: str, subresource: str, body: bytes) -> None:
+        self._s3(method, subresource, body)
+
+    def readers(self, container: str) -> str | None:
+        response = self._swift("HEAD", container, {})
+        return text_of(response.headers.get(READ_ACL, "")) if response.is_success else None
+
+    def set_readers(self, container: str, readers: str) -> None:
+        self._swift("POST", container, {READ_ACL: wsgi_of(readers)})
+
+    def _s3(self, method: str, subresource: str, body: bytes = b"") -> bytes:
+        outer = self.call
+        environ = child_environ(outer.environ, method, outer.environ["PATH_INFO"], source=SOURCE, body=body)
+        inner = S3Call(self.app, environ, outer.target, {subresource: ""}, None, None, outer.settings, outer.account)
+        found = _OF_ACCESS[method, "bucket", subresource](inner).body
+        assert isinstance(found, bytes)
+        return found
+
+    def _swift(self, method: str, container: str, headers: dict[str, str]) -> SubResponse:
+        path = wsgi_of(f"/v1/{self.call.account}/{container}")
+        environ = child_environ(self.call.environ, method, path, source=SOURCE, headers=headers)
+        environ.pop(keys.S3_REQUEST, None)
+        response = send(self.app, environ)
+        if not response.is_success and response.status != HTTPStatus.NOT_FOUND:
+            raise self.call.failure(response)
+        response.discard()
+        return response
+
+
+CONSOLE_OPERATIONS: dict[tuple[str, str, str], Callable[[S3Call, WSGIApp], Response]] = {
+    ("GET", "object", "objectEncryption"): object_encryption,
+    ("PUT", "bucket", "publicLevel"): put_public_level,
+}
