@@ -1,7 +1,7 @@
 """The context that a daemon's factory receives: the daemon's settings and its node.
 
     @reads(ObjectUpdaterSettings)
-    def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater: ...
+    def factory(context: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater: ...
 
 A factory is an entry point of the group objstore.daemon (pyproject.toml). The entry point's name is also the name of
 the ini section and of the command. The settings class derives from DaemonSettings. A factory must not open anything

@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from objstore.config.settings import reads
 from objstore.container.passes.lifecycle.bucket import BucketReader, LifecycleBucket, RulesNotApplied
+from objstore.container.passes.lifecycle.clock import CorrectedClock
 from objstore.container.passes.lifecycle.discovery import (
     ApplyLifecycle,
     BucketDiscovery,
@@ -34,7 +35,6 @@ from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
 from objstore.db.container.lifecycle_query import RULES_HEADER
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
-from objstore.peers.clocks import seconds_ahead
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.ring.model import ReplicaLocation
@@ -180,28 +180,26 @@ class ContainerLifecycle:
 
 
 @reads(ContainerLifecycleSettings)
-def factory(surroundings: DaemonContext[ContainerLifecycleSettings]) -> ContainerLifecycle:
+def factory(context: DaemonContext[ContainerLifecycleSettings]) -> ContainerLifecycle:
     """Creates the pass. Raises ConfigError."""
-    settings, clock = surroundings.settings, surroundings.clock
-    ring = ReloadingRing(surroundings.cluster.swift_dir / "container.ring.gz")
-    ip, port = surroundings.address
+    settings, clock = context.settings, context.clock
+    ring = ReloadingRing(context.cluster.swift_dir / "container.ring.gz")
+    ip, port = context.address
     agent = "objstore container-lifecycle"
     peers = NodeClient(
         "container-lifecycle", _PEER_TIMEOUTS, headers=OF_A_DAEMON, unresponsive=RecentTimeouts(clock.monotonic)
     )
+    # A removal is final, and a tombstone from the future would outrank later uploads.
+    corrected = CorrectedClock(
+        clock, peers, lambda: [ReplicaLocation(device) for device in ring.current.devices if device is not None]
+    )
     remover = LifecycleRemover(
-        InternalClient(surroundings.pipeline(settings.internal_client_conf_path, _FILTERS, decrypts=True), agent),
-        InternalClient(surroundings.pipeline(""), agent),
+        InternalClient(context.pipeline(settings.internal_client_conf_path, _FILTERS, decrypts=True), agent),
+        InternalClient(context.pipeline(""), agent),
         BucketReader(peers, lambda: ring.current),
-        clock,
+        corrected,
         min(BACKDATE_MAX_S, settings.reclaim_age / 4),
     )
 
-    def now_s() -> float:
-        """Returns the time of most container servers if the local clock is ahead, because a removal is final."""
-        nodes = [ReplicaLocation(device) for device in ring.current.devices if device is not None]
-        lead_s = seconds_ahead(peers, nodes, lambda: clock.now().seconds)
-        return clock.now().seconds - lead_s
-
-    discovery = BucketDiscovery(surroundings.devices, lambda: ring.current, local_addresses(ip), port, clock)
-    return ContainerLifecycle(settings, discovery, remover, peers, clock, now_s)
+    discovery = BucketDiscovery(context.devices, lambda: ring.current, local_addresses(ip), port, clock)
+    return ContainerLifecycle(settings, discovery, remover, peers, clock, corrected.measure_s)
