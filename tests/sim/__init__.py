@@ -7,6 +7,7 @@
     python -m tests.sim --mix accounts --seeds 1..40   accounts are deleted and reaped (reaped.py)
     python -m tests.sim --mix rsync --seeds 1..40      objects and databases are replicated by rsync (rsync.py)
     python -m tests.sim --mix policies --seeds 1..40   a container gets two policies during a network split (minds.py)
+    python -m tests.sim --mix lifecycle --seeds 1..40  clients overwrite objects while they expire (lifecycle.py)
     python -m tests.sim --mix reads --seeds 1..40      every read must see every acknowledged write (reads.py)
     python -m tests.sim --mix churn --seeds 1..40      the same, for a container that is repeatedly created and deleted
     python -m tests.sim --mix race --seeds 1..40       the same, for one object that all clients keep writing

@@ -38,6 +38,7 @@ from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
+from tests.sim import lifecycle
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -217,6 +218,7 @@ def _old_replicas_leave_at_once() -> None:
 
 
 MUTATIONS: dict[str, Callable[[], None]] = {
+    **lifecycle.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,
