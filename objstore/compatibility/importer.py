@@ -16,12 +16,12 @@ from importlib.util import find_spec
 from types import CodeType, ModuleType
 from typing import Any
 
-from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, MODULES, NAMES
+from objstore.compatibility.moved_names import ARGUMENTS, ATTRIBUTES, COMMANDS, FIELDS, MODULES, NAMES
 
 _NOW_PACKAGES = frozenset(MODULES) & {new.rpartition(".")[0] for new in MODULES.values()}
 """The old module paths that are packages now, such as objstore.cli.doctor.command. They offer the names of the old
 module."""
-_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES) | set(ARGUMENTS)
+_AMENDED = _NOW_PACKAGES | set(NAMES) | set(ATTRIBUTES) | set(ARGUMENTS) | set(FIELDS)
 _COMMAND_SOURCE = """\
 import sys
 from {module} import {function} as main
@@ -92,11 +92,29 @@ class _AmendingLoader(SourceFileLoader):
         for qualified, new in ATTRIBUTES.get(self.name, {}).items():
             owner, _, old = qualified.partition(".")
             setattr(getattr(module, owner), old, _OldAttribute(f"{self.name}.{qualified}", new))
+        for qualified, new in FIELDS.get(self.name, {}).items():
+            owner, _, old = qualified.partition(".")
+            found = getattr(module, owner)
+            setattr(found, old, _OldAttribute(f"{self.name}.{qualified}", new))
+            found.__init__ = _with_old_keyword(found.__init__, f"{self.name}.{owner}", old, new)
         for name, released in ARGUMENTS.get(self.name, {}).items():
             found = getattr(module, name)
             holder, key = (found, "__init__") if isinstance(found, type) else (module, name)
             released = f"self {released}" if holder is found else released
             setattr(holder, key, _with_old_arguments(getattr(holder, key), f"{self.name}.{name}", released))
+
+
+def _with_old_keyword(function: Callable[..., Any], name: str, old: str, new: str) -> Callable[..., Any]:
+    """Returns a function that also accepts the old name of one parameter."""
+
+    @wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        if old in kwargs:
+            _warn(f"{name}({old}=...)", f"{name}({new}=...)")
+            kwargs[new] = kwargs.pop(old)
+        return function(*args, **kwargs)
+
+    return call
 
 
 def _with_old_arguments(function: Callable[..., Any], name: str, released: str) -> Callable[..., Any]:

@@ -1813,3 +1813,18 @@ ARGUMENTS: dict[str, dict[str, str]] = {
 One parameter is written "name.attribute". A call is in the released form if that argument has that attribute, and
 retired_arguments.py then converts it.
 """
+
+FIELDS: dict[str, dict[str, str]] = {
+    "objstore.cluster.agent.distribution": {"Distribution.voteless": "stale_partitions"},
+    "objstore.cluster.health.rules": {
+        "ClusterSnapshot.voteless": "stale_partitions",
+        "DriveSnapshot.voteless": "stale_partitions",
+        "OtherNodes.voteless": "stale_partitions",
+    },
+    "objstore.cluster.state.node_state": {
+        "NodeState.voteless": "stale_partitions",
+        "ObservedNode.voteless": "stale_partitions",
+    },
+}
+"""For each current module, the old names of constructor parameters ("Class.old") and their replacements. An attribute
+of the same name is renamed with its parameter."""

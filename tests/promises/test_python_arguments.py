@@ -2,11 +2,13 @@
 
 import importlib
 import inspect
+from dataclasses import replace
 from unittest.mock import MagicMock
 
 import pytest
 
-from objstore.compatibility.moved_names import ARGUMENTS
+from objstore.cluster.health.rules import ClusterSnapshot
+from objstore.compatibility.moved_names import ARGUMENTS, FIELDS
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.policy import Policies
 from objstore.object.passes.update.unreported import UnreportedRows
@@ -78,3 +80,19 @@ def test_the_memory_engine_has_the_drives_that_are_named():
     assert engine.live(ADDRESS).data is not None
     with pytest.raises(DeviceUnavailable):
         engine.check_free_space("sdb", 0)
+
+
+def test_every_renamed_field_leads_to_a_current_parameter():
+    for module, rows in FIELDS.items():
+        for qualified, new in rows.items():
+            owner, _, old = qualified.partition(".")
+            parameters = inspect.signature(getattr(importlib.import_module(module), owner)).parameters
+            assert new in parameters and old not in parameters
+
+
+def test_a_renamed_field_is_set_and_read_by_its_old_name():
+    with pytest.warns(DeprecationWarning, match="stale_partitions") as caught:
+        snapshot = ClusterSnapshot(voteless={"n1": 3})
+        assert snapshot.voteless == snapshot.stale_partitions == {"n1": 3}
+        assert replace(snapshot, voteless={}).stale_partitions == {}
+    assert caught[0].filename == __file__

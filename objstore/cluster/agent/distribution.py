@@ -93,7 +93,7 @@ class Distribution:
         settled: Callable[[], int] = lambda: 0,
         steps: Callable[[ClusterView, frozenset[Address]], str] = lambda facts, known: "",
         key: Callable[[], ClusterKey] | None = None,
-        voteless: Callable[[], int] = lambda: 0,
+        stale_partitions: Callable[[], int] = lambda: 0,
         unavailable: Callable[[], tuple[str, ...]] = tuple,
     ) -> None:
         """Stores the dependencies.
@@ -101,13 +101,13 @@ class Distribution:
         settled: Returns the ring version at which this node has converged (cluster/health/convergence.py).
         steps: Describes what the next step of a change is waiting for.
         key: Returns the cluster key that every node should have. If it is None, no key is distributed.
-        voteless: Returns the number of partitions for which this node is not in sync.
+        stale_partitions: Returns the number of partitions for which this node is not in sync.
         unavailable: Returns the names of this node's drives that cannot be used.
         """
         self._membership = membership
         self._coordinator = holder
         self._converged = settled
-        self._stale_partitions = voteless
+        self._stale_partitions = stale_partitions
         self._unavailable = unavailable
         self._installed = installed
         self._calls = calls
@@ -186,7 +186,14 @@ class Distribution:
         state = reply.state or NodeState((0, 0), "", RingState(0, {}))
         age_s = None if reply.at_s is None else max(0.0, self._monotonic() - reply.at_s)
         return ObservedNode(
-            node.name, node.ip, age_s, state.rings, reply.problem, state.settled, state.voteless, state.unavailable
+            node.name,
+            node.ip,
+            age_s,
+            state.rings,
+            reply.problem,
+            state.settled,
+            state.stale_partitions,
+            state.unavailable,
         )
 
     def _visits(

@@ -334,9 +334,9 @@ class Agent:
         self._received = self._clock.monotonic(), facts
         members = self.membership.members
         stamp = self._keys.current.version
-        rings, settled, voteless = self._installed.state(), self._converged(), self._stale_partitions()
+        rings, settled, stale_partitions = self._installed.state(), self._converged(), self._stale_partitions()
         state = NodeState(
-            members.term_and_version, members.holder, rings, settled, stamp, voteless, self._unavailable()
+            members.term_and_version, members.holder, rings, settled, stamp, stale_partitions, self._unavailable()
         )
         return json.dumps(state.to_json()).encode()
 

@@ -100,7 +100,7 @@ class DriveSnapshot:
     pending: The number of async pendings, counted up to a bound. `is_bound_reached` is true if there are more.
     pending_oldest_s: The time at which the oldest async pending was written.
     is_drained: Whether the drive has no weight in any ring.
-    voteless: The number of partitions of all kinds for which it is not in sync yet (consistency/sync_state.py).
+    stale_partitions: The number of partitions of all kinds for which it is not in sync yet (consistency/sync_state.py).
     file_system: The device number of its file system, which several drives may share, or None if it is unknown.
     """
 
@@ -115,7 +115,7 @@ class DriveSnapshot:
     is_bound_reached: bool = False
     pending_oldest_s: float | None = None
     is_drained: bool = False
-    voteless: int = 0
+    stale_partitions: int = 0
     file_system: int | None = None
 
     @property
@@ -153,14 +153,14 @@ class OtherNodes:
 
     digests: Ring digests, by node and then by ring file.
     unknown: A (node, message) pair for each thing that could not be determined.
-    voteless: The number of partitions that are not in sync yet, by node.
+    stale_partitions: The number of partitions that are not in sync yet, by node.
     count: The number of these nodes. Those that respond have an entry in `digests`.
     unavailable: The names of the drives that cannot be used, by node.
     """
 
     digests: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     unknown: tuple[tuple[str, str], ...] = ()
-    voteless: Mapping[str, int] = field(default_factory=dict)
+    stale_partitions: Mapping[str, int] = field(default_factory=dict)
     count: int = 0
     unavailable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
@@ -173,7 +173,7 @@ class ClusterSnapshot:
     unknown: A (node, message) pair for each thing that could not be determined.
     lost: The (address, device) of each unavailable drive on this machine. The device "" means all drives at the
     address.
-    voteless: The number of partitions that are not in sync, for each node on another machine. Those nodes have no
+    stale_partitions: The number of partitions that are not in sync, by node on another machine. Those nodes have no
     entries in `disks`.
     wrong_servers: A (node, message) pair for each address in the rings at which another server responds. The node is ""
     for an address on another machine.
@@ -188,7 +188,7 @@ class ClusterSnapshot:
     digests: Mapping[str, Mapping[str, str]] | None = None
     unknown: tuple[tuple[str, str], ...] = ()
     lost: frozenset[tuple[Address, str]] = frozenset()
-    voteless: Mapping[str, int] = field(default_factory=dict)
+    stale_partitions: Mapping[str, int] = field(default_factory=dict)
     wrong_servers: tuple[tuple[str, str], ...] = ()
     writable: tuple[MissingReplicas, ...] = ()
     others: OtherNodes = field(default_factory=OtherNodes)
@@ -213,7 +213,7 @@ def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]
         *_empty_drive_problems(facts.disks),
         *(reason for daemon in facts.daemons if (reason := _daemon_problem(daemon, now_s)) is not None),
         *(reason for last in facts.replication if (reason := _replication_problem(last, now_s)) is not None),
-        *(_backfill_problem(node, f"node {node}", count) for node, count in facts.voteless.items() if count),
+        *(_backfill_problem(node, f"node {node}", count) for node, count in facts.stale_partitions.items() if count),
         *_ring_problems(facts.digests or {}),
         *(HealthProblem(ClusterHealth.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
     ]
@@ -288,8 +288,8 @@ def _drive_problems(disk: DriveSnapshot, now_s: float) -> Iterator[HealthProblem
             disk.node,
             f"{where} has {_count(disk.quarantined, 'item')} in quarantine; see the node's log for details",
         )
-    if disk.voteless:
-        yield _backfill_problem(disk.node, where, disk.voteless)
+    if disk.stale_partitions:
+        yield _backfill_problem(disk.node, where, disk.stale_partitions)
     oldest = disk.pending_oldest_s
     age_s = 0.0 if oldest is None else now_s - oldest
     if age_s > PENDING_AGE_MAX_S or disk.pending > PENDING_COUNT_MAX:
@@ -308,7 +308,7 @@ def _backfill_problem(node: str, where: str, partitions: int) -> HealthProblem:
         f"{where} is backfilling {count}; until it finishes, strongly consistent requests to them need all other "
         "replicas"
     )
-    return _degraded("votes", node, text)
+    return _degraded("votes", node, text)  # The kind has this name in the released output of `status --json`.
 
 
 def _empty_drive_problems(disks: Iterable[DriveSnapshot]) -> Iterator[HealthProblem]:

@@ -18,6 +18,8 @@ from objstore.cluster.strict_json import BadFields, Fields
 from objstore.cluster.trust.cluster_key import OLDEST, KeyVersion
 
 _DRIVE_NAME_MAX = 255
+_STALE_PARTITIONS = "voteless"
+"""The JSON key of `stale_partitions`, which nodes of earlier releases read and write."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +29,7 @@ class NodeState:
     holder: The id of the node that it considers the coordinator of its term.
     settled: The ring version at which it has converged (cluster/health/convergence.py).
     key: The version of its cluster key.
-    voteless: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
+    stale_partitions: The number of partitions for which its drives are not in sync yet (cluster/health/backfill.py).
     unavailable: The names of its drives that cannot be used.
     """
 
@@ -36,7 +38,7 @@ class NodeState:
     rings: RingState
     settled: int = 0
     key: KeyVersion = OLDEST
-    voteless: int = 0
+    stale_partitions: int = 0
     unavailable: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
@@ -47,7 +49,7 @@ class NodeState:
             "rings": self.rings.to_json(),
             "settled": self.settled,
             "key": list(self.key),
-            "voteless": self.voteless,
+            _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
         }
 
@@ -58,7 +60,7 @@ class ObservedNode:
 
     age_s: The time since its last response, or None if it has never responded.
     problem: Why the node is not up to date, or "" if it is.
-    settled, voteless, unavailable: The values from its last NodeState.
+    settled, stale_partitions, unavailable: The values from its last NodeState.
     """
 
     name: str
@@ -67,7 +69,7 @@ class ObservedNode:
     rings: RingState
     problem: str = ""
     settled: int = 0
-    voteless: int = 0
+    stale_partitions: int = 0
     unavailable: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
@@ -79,7 +81,7 @@ class ObservedNode:
             "rings": self.rings.to_json(),
             "problem": self.problem,
             "settled": self.settled,
-            "voteless": self.voteless,
+            _STALE_PARTITIONS: self.stale_partitions,
             "unavailable": list(self.unavailable),
         }
 
@@ -155,13 +157,13 @@ def node_state_of(fields: Fields) -> NodeState:
     match fields.plain().get("members"):
         case [int() as term, int() as version]:
             rings = state_of(fields.object("rings"))
-            holder, settled, voteless = (
+            holder, settled, stale_partitions = (
                 fields.text("holder", 16),
                 _optional_number(fields, "settled"),
-                _optional_number(fields, "voteless"),
+                _optional_number(fields, _STALE_PARTITIONS),
             )
             return NodeState(
-                (term, version), holder, rings, settled, _key_stamp(fields), voteless, _unavailable(fields)
+                (term, version), holder, rings, settled, _key_stamp(fields), stale_partitions, _unavailable(fields)
             )
     raise BadFields("state: members: expected a term and a version")
 
@@ -215,7 +217,7 @@ def _node_fact(fields: Fields) -> ObservedNode:
         state_of(fields.object("rings")),
         fields.text("problem", 4096),
         _optional_number(fields, "settled"),
-        _optional_number(fields, "voteless"),
+        _optional_number(fields, _STALE_PARTITIONS),
         _unavailable(fields),
     )
 

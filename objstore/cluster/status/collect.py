@@ -121,7 +121,7 @@ def gather(
             *((node, f"{node}: its drives did not respond within {deadline_s:g} s") for node in unresponsive),
         ),
         lost,
-        elsewhere.voteless,
+        elsewhere.stale_partitions,
         tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
         tuple(available_replica_counts(own_rings, lost | full, strong)) if full else (),
         elsewhere,
@@ -214,7 +214,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
         if not fact.problem and (problem := drive_problem(guards, path.name)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
         return replace(
-            fact, voteless=BackfillCounter(cache, SystemClock()).by_drive(files, rings, path.name)[path.name]
+            fact, stale_partitions=BackfillCounter(cache, SystemClock()).by_drive(files, rings, path.name)[path.name]
         )
 
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):

@@ -37,12 +37,12 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
         if node.name not in local and node.age_s is not None and node.age_s <= UNRESPONSIVE_S
     ]
     digests = {node.name: node.rings.digests for node in responsive}
-    voteless = {node.name: node.voteless for node in responsive}
+    stale_partitions = {node.name: node.stale_partitions for node in responsive}
     coordinator = client.members.holding
     where = f"{facts.holder} ({format_address((coordinator.ip, coordinator.agent_port))})"
     count = sum(node.name not in local for node in facts.nodes)
     unavailable = {node.name: node.unavailable for node in responsive if node.unavailable}
-    return OtherNodes(digests, tuple(_unknown(facts, where)), voteless, count, unavailable)
+    return OtherNodes(digests, tuple(_unknown(facts, where)), stale_partitions, count, unavailable)
 
 
 def _unknown(facts: ClusterView, where: str) -> Iterator[tuple[str, str]]:

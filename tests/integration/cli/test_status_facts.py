@@ -62,13 +62,13 @@ def test_a_drive_that_has_no_votes_yet_is_named_with_how_many_it_lacks(directory
     drive = directory.nodes / "n2" / "d1"
     mark_stale(Fs(), drive)
     facts = gathered(directory)
-    assert [disk.voteless for disk in facts.disks] == [0, 3 * 16, 0]
+    assert [disk.stale_partitions for disk in facts.disks] == [0, 3 * 16, 0]
     assert [
         (reason.what, reason.node) for reason in health_problems(facts, NOW_S) if "48 partitions" in reason.text
     ] == [("votes", "n2")]
     votes = SyncStateStore(drive.parent, directory.cache("n2"), "objects", SystemClock())
     votes.write(Fs(), "d1", SyncState(frozenset(map(str, range(10))), 16))
-    assert [disk.voteless for disk in gathered(directory).disks] == [0, 2 * 16 + 6, 0]
+    assert [disk.stale_partitions for disk in gathered(directory).disks] == [0, 2 * 16 + 6, 0]
 
 
 def test_a_drained_disk_is_known_as_one(directory):

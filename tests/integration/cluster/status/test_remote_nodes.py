@@ -55,9 +55,9 @@ def test_a_node_whose_drives_catch_up_is_named_on_every_node(agents):
     first.round()
     first.round()
     for node, others in ((first, {"n2", "n3"}), (second, {"n3"}), (third, {"n2"})):
-        found = asked(agents, node).voteless
+        found = asked(agents, node).stale_partitions
         assert {name for name, count in found.items() if count} == others
-        whats = {(reason.what, reason.node) for reason in health_problems(ClusterSnapshot(voteless=found), 0)}
+        whats = {(reason.what, reason.node) for reason in health_problems(ClusterSnapshot(stale_partitions=found), 0)}
         assert whats == {("votes", name) for name in others}
 
 

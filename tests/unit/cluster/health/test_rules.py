@@ -80,7 +80,7 @@ def copies(**short):
         (ClusterSnapshot(disks=(disk(partitions=EMPTY_BESIDE - 1), disk())), OK, []),
         (ClusterSnapshot(disks=(disk(partitions=EMPTY_BESIDE), disk(is_drained=True))), OK, []),
         (ClusterSnapshot(disks=(disk(), disk())), OK, []),
-        (ClusterSnapshot(disks=(disk(voteless=3),)), DEGRADED, ["votes"]),
+        (ClusterSnapshot(disks=(disk(stale_partitions=3),)), DEGRADED, ["votes"]),
         (ClusterSnapshot(disks=(disk(quarantined=1),)), DEGRADED, ["quarantined"]),
         (ClusterSnapshot(disks=(disk(pending=9, pending_oldest_s=NOW_S - 5),)), OK, []),
         (
