@@ -111,6 +111,12 @@ def test_initial_buckets_claim_their_names_and_report_their_access(store):
     ann = Client(store.address, Signer("ann:user", KEY))
     assert [ann.put(f"/{name}").status for name in (*names, "hers")] == [409, 409, 200]
     assert levels() == ["no", "list"]
+    assert store.request("POST", "/site", headers={"X-Versions-Enabled": "true"})[0] == 204
+    earlier = store.request("PUT", "/site/page", b"draft")[1]["x-object-version-id"]
+    assert store.request("PUT", "/site/page", b"final")[0] == 201
+    assert store.raw_request("GET", "/site/page")[2] == b"final"
+    assert store.raw_request("GET", f"/site/page?versionId={earlier}")[0] == 403
+    assert store.raw_request("GET", f"{store.login().path}/site/page?version-id={earlier}")[0] == 401
     store.stop()
     store.start("--buckets", "photos:public,site:private")
     assert levels() == ["list", "no"]
