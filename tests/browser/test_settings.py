@@ -155,7 +155,7 @@ def test_the_details_of_an_object_show_its_encryption(owner, s3, bucket):
     assert owner.complaints() == []
 
 
-def test_without_the_s3_api_public_access_uses_the_acl(person, tmp_path):
+def test_public_access_can_be_set_while_the_s3_api_is_disabled(person, tmp_path):
     cluster = Cluster(tmp_path / "c", nodes=1, replicas=1, has_console=True)
     cluster.add_user("ann:owner", KEY, ".admin")
     cluster.configure("filter:s3api", "enabled", "no")
@@ -165,7 +165,6 @@ def test_without_the_s3_api_public_access_uses_the_acl(person, tmp_path):
         person.opens(cluster.console_url)
         person.logs_in("ann:owner", KEY)
         open_settings(person, "plain")
-        person.sees("This needs the S3 API")
         for level, status in ((READ, 200), ("Private", 401)):
             set_level(person, level)
             assert cluster.raw_request("GET", f"{cluster.login('ann:owner').path}/plain/o")[0] == status

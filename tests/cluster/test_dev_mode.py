@@ -126,6 +126,16 @@ def test_initial_buckets_claim_their_names_and_report_their_access(store):
     assert "another account has a bucket named hers" in store.output()
 
 
+def test_initial_buckets_get_their_access_while_the_s3_api_is_disabled(store):
+    store.configure("filter:s3api", "enabled", "no")
+    for access, status in (("public", 200), ("private", 401)):
+        store.start("--buckets", f"site:{access}")
+        assert store.request("PUT", "/site/page", b"text")[0] == 201
+        assert [store.raw_request("GET", f"{store.login().path}/site{end}")[0] for end in ("", "/page")] == [status] * 2
+        assert "x-container-read" not in store.request("HEAD", "/site")[1]
+        store.stop()
+
+
 def test_the_port_stays_the_same_across_starts(tmp_path):
     root = tmp_path / "c"
 

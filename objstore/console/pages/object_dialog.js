@@ -36,6 +36,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
     const message = element("p", { role: "status" });
     const preview = element("div", { class: "preview" });
     const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
+    const lastBasicFact = facts.lastElementChild;
     const versions = element("section", { hidden: true });
     const download = () => attempt(() => downloadObject(account, container, row, may.sign));
     const footer = element(
@@ -76,9 +77,9 @@ export function openObject(account, container, row, may, { remove, changed }) {
     }
 
     void attempt(async () => {
-        // A proxy without the S3 API cannot report the encryption. The line is then left out.
+        // A proxy of an earlier release cannot report the encryption. The line is then left out.
         const encryption = await encryptionOf(account, container, row.name).catch(() => null);
-        facts.append(...pairs(encryption ? { Encryption: encryption.text } : {}));
+        lastBasicFact?.after(...pairs(encryption ? { Encryption: encryption.text } : {}));
         if (encryption?.needsClientKey) {
             message.textContent = "Only an S3 client that has the object's key can read it.";
             footer.querySelectorAll(".needs-content").forEach((button) => button.setAttribute("disabled", ""));

@@ -3,9 +3,6 @@
 
 import { RequestError, meaningOf } from "./requests.js";
 
-/** The code of the S3Error for a GET at a proxy that does not serve the S3 API. */
-export const NO_S3_API = "NoS3Api";
-
 /** An error of the S3 API. `code` is its name there, such as "NoSuchBucketPolicy". */
 export class S3Error extends RequestError {
     /**
@@ -45,10 +42,6 @@ export async function s3Request(account, method, bucket, subresource, { body, he
     const { status, responseText: text } = request;
     const xml = text.startsWith("<") ? request.responseXML : null; // Parsing an empty body would log an error.
     if (status >= 200 && status < 300) {
-        // Such a proxy ignores the query, and responds with the container's listing.
-        if (method === "GET" && request.getResponseHeader("content-type")?.startsWith("text/plain")) {
-            throw new S3Error("This needs the S3 API, which the cluster does not serve.", status, NO_S3_API);
-        }
         return { text, xml };
     }
     if (status === 403) {

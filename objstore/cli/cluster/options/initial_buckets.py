@@ -18,7 +18,6 @@ from dataclasses import dataclass
 
 from objstore.admin.buckets import public_access
 from objstore.admin.buckets.s3_client import S3Client, S3Credentials, S3Refused
-from objstore.authz.swift_acl import LISTINGS, REFERRER
 from objstore.cli.cluster.credentials import main_user, pairs_of
 from objstore.cli.endpoint import endpoint
 from objstore.cli.s3_settings import s3_settings
@@ -26,13 +25,12 @@ from objstore.cli.terminal import CommandError
 from objstore.client.account import Account
 from objstore.client.connections import TlsTrust
 from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.exchange import BytesBody
 from objstore.client.login import PasswordV1
 from objstore.client.session import Session
 from objstore.cluster.agent.client import is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
-from objstore.core.bucket_naming import HEADER as NAMING_HEADER
-from objstore.core.bucket_naming import Naming
 from objstore.http.status import HTTPStatus
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -41,8 +39,6 @@ from objstore.s3.protocol.target import is_bucket_name, is_reserved
 ROLE = "buckets"
 _BUCKETS_MAX = 1000
 _ACCESS = {"": None, "public": True, "private": False}
-_PUBLIC = (f"{REFERRER}*", LISTINGS)
-_ANONYMOUS = (REFERRER, LISTINGS)
 _WAIT_S = 60.0
 _WAIT_FOR_PEERS_S = 5.0
 """A node waits only briefly, because the other nodes may be started after its own command has returned."""
@@ -57,6 +53,11 @@ class InitialBucket:
 
     name: str
     is_public: bool | None = None
+
+    @property
+    def level(self) -> str | None:
+        """The level of `objstore bucket set --public` that the bucket must have."""
+        return None if self.is_public is None else "list" if self.is_public else "no"
 
 
 def bucket_list(text: str) -> tuple[InitialBucket, ...]:
@@ -170,33 +171,20 @@ def _set_up(s3: S3Client, bucket: InitialBucket) -> None:
             raise _name_taken(bucket) from None
         if error.code != "BucketAlreadyOwnedByYou":
             raise
-    if bucket.is_public is not None:
-        public_access.write_level(s3, bucket.name, "list" if bucket.is_public else "no")
+    if bucket.level is not None:
+        public_access.write_level(s3, bucket.name, bucket.level)
 
 
 def _set_up_without_s3(account: Account, bucket: InitialBucket) -> None:
-    """Like _set_up(), with a Swift ACL, because only the S3 API changes policies. Raises ClientError or CannotStart."""
+    """Like _set_up(), but with a token. The proxy itself sets the level. Raises ClientError or CannotStart."""
     path = f"/{bucket.name}"
-    headers = account.head(path)
-    if headers is None:
+    if account.head(path) is None:
         account.put(path)
-    if bucket.is_public is None:
-        return
-    before = [entry for entry in (headers or {}).get("x-container-read", "").split(",") if entry]
-    after = (
-        list(dict.fromkeys([*before, *_PUBLIC]))
-        if bucket.is_public
-        else [entry for entry in before if not entry.startswith(_ANONYMOUS)]
-    )
-    # A public ACL is sent even if it is unchanged, because an earlier attempt may have failed to claim the S3 name.
-    if after != before or bucket.is_public:
-        naming = account.post(path, {"X-Container-Read": ",".join(after)}).headers.get(NAMING_HEADER)
-        if naming == Naming.UNAVAILABLE.value:
-            raise ClientError(f"too few servers responded to claim the name {bucket.name}")
-        if naming == Naming.TAKEN.value and bucket.is_public:
+    if bucket.level is not None:
+        query, body = {"s3": "publicLevel", "method": "PUT"}, BytesBody(bucket.level.encode())
+        response = account.session.request("POST", path, query=query, body=body, also=(HTTPStatus.CONFLICT,))
+        if response.status == HTTPStatus.CONFLICT:
             raise _name_taken(bucket)
-    if not bucket.is_public and public_access.summary(account, bucket.name).get("is_public"):
-        raise CannotStart([f"--buckets: {bucket.name} is public through S3 settings; enable the S3 API to change them"])
 
 
 def _name_taken(bucket: InitialBucket) -> CannotStart:

@@ -3,8 +3,7 @@
 import { objstore } from "../commands.js";
 import { commandNote, openForm } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
-import { NO_S3_API, orIfAbsent, s3Request } from "../s3.js";
-import { PUBLIC_ENTRIES, storedAcls } from "./sharing.js";
+import { s3Request } from "../s3.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 
@@ -15,7 +14,6 @@ const LEVELS = {
     write: "Anyone can upload or delete objects",
     custom: "The policy or the ACL grants some access to everyone",
 };
-/** The levels that can be set. The position of each is the number of PUBLIC_ENTRIES that express it in a Swift ACL. */
 const SETTABLE = ["no", "read", "list"];
 
 /**
@@ -51,7 +49,7 @@ export async function edit(account, bucket, changed) {
         action: "Save",
         isReady: () => (command.update(), wanted.value !== level),
         async run() {
-            await save(account, bucket, wanted.value);
+            await s3Request(account, "PUT", bucket, "publicLevel", { body: wanted.value });
             changed();
             const now = (await storedLevel(account, bucket)).level;
             if (now !== wanted.value) {
@@ -59,21 +57,4 @@ export async function edit(account, bucket, changed) {
             }
         },
     });
-}
-
-/**
- * Sets a level. A cluster without the S3 API has no policies, so the Swift ACL is used there.
- *
- * @param {import("../account.js").Account} account
- * @param {string} bucket
- * @param {string} level
- */
-async function save(account, bucket, level) {
-    const hasS3 = await s3Request(account, "GET", bucket, "versioning").catch(orIfAbsent(NO_S3_API));
-    if (hasS3) {
-        await s3Request(account, "PUT", bucket, "publicLevel", { body: level });
-    } else {
-        const users = (await storedAcls(account, bucket)).readers.filter((each) => !each.startsWith(".r:"));
-        await account.change(bucket, { "X-Container-Read": [...PUBLIC_ENTRIES.slice(0, SETTABLE.indexOf(level)), ...users].join(",") });
-    }
 }

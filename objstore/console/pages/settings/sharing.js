@@ -6,7 +6,7 @@ import { openHeaderForm, storedHeaders } from "./header_form.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 
-export const PUBLIC_ENTRIES = [".r:*", ".rlistings"];
+const PUBLIC_ENTRIES = [".r:*", ".rlistings"];
 /** Why S3 clients of other accounts cannot reach a shared container, by the result that the server reports. */
 const NAMING_PROBLEMS = new Map([
     ["taken", "Another account has an S3 bucket with this name, so other accounts reach this bucket only through the Swift API."],
@@ -22,7 +22,7 @@ const entriesOf = (text) => text.split(/[\s,]+/).filter(Boolean);
  * @param {import("../account.js").Account} account
  * @param {string} bucket
  */
-export async function storedAcls(account, bucket) {
+async function storedAcls(account, bucket) {
     const known = await storedHeaders(account, bucket);
     const all = entriesOf(known("x-container-read"));
     const anonymous = all.filter((each) => PUBLIC_ENTRIES.includes(each));
