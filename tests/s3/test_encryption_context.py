@@ -19,12 +19,13 @@ def encoded(text):
 STATED = encoded('{"department": "größe; key=other"}')
 
 
+@minio_differs("eyJ", "MinIO returns the context in another JSON spelling. objstore repeats it as it was sent.")
 def test_a_context_is_repeated_to_its_request_and_reads_do_not_need_it(main, key):
     assert main.put(key, b"x", {**KMS, CONTEXT: STATED}).headers.get(CONTEXT) == STATED
     assert main.get(key).body == b"x"
 
 
-@minio_differs("None ==", "MinIO omits the encryption from CopyObject. AWS has it.")
+@minio_differs("xml", "MinIO cannot read the copy of an object with a context. AWS gives a copy only its own context.")
 def test_a_copy_has_only_the_context_of_its_own_request(main, key):
     assert main.put(key, b"x", {**KMS, CONTEXT: STATED}).status == 200
     for own in ({}, {CONTEXT: encoded('{"a": "b"}')}):
@@ -54,6 +55,7 @@ INVALID = {
 
 
 @pytest.mark.parametrize("headers", INVALID.values(), ids=INVALID)
+@minio_differs("'' ==", "MinIO accepts it. AWS specifies UTF-8, and objstore has a size limit.", cases="UTF-8|too long")
 def test_an_invalid_context_stores_nothing(main, key, headers):
     assert main.put(key, b"x", headers).code == "InvalidArgument"
     assert main.head(key).status == 404
