@@ -41,6 +41,7 @@ from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
+from tests.sim import lifecycle
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -232,6 +233,7 @@ def _locks_checked_early() -> None:
 MUTATIONS: dict[str, Callable[[], None]] = {
     "own clock ends retention": _own_clock_ends_retention,
     "locks checked early": _locks_checked_early,
+    **lifecycle.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

@@ -7,6 +7,7 @@ import { element, icon, nameOf } from "./dom.js";
 import { downloadObject } from "./downloads.js";
 import { qrPicture } from "./qr_code.js";
 import { orIfForbidden } from "./requests.js";
+import { encryptionOf } from "./settings/encryption.js";
 import { openTags } from "./tags_dialog.js";
 import { dateText, sizeText } from "./text.js";
 
@@ -35,14 +36,15 @@ export function openObject(account, container, row, may, { remove, changed }) {
     const message = element("p", { role: "status" });
     const preview = element("div", { class: "preview" });
     const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
+    const lastBasicFact = facts.lastElementChild;
     const versions = element("section", { hidden: true });
     const download = () => attempt(() => downloadObject(account, container, row, may.sign));
     const footer = element(
         "footer",
         {},
         element("button", { type: "button", hidden: !may.remove, click: () => (dialog.close(), remove()) }, icon("remove"), "Delete"),
-        element("button", { type: "button", hidden: !may.sign, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
-        element("button", { type: "button", class: "main", click: download }, icon("download"), "Download"),
+        element("button", { type: "button", class: "needs-content", hidden: !may.sign, click: () => openShare(account, container, row.name) }, icon("link"), "Share"),
+        element("button", { type: "button", class: "main needs-content", click: download }, icon("download"), "Download"),
     );
     const name = element("p", {}, nameOf(row.name, "whole"));
     const expiry = element("button", { type: "button", hidden: !may.write || !may.remove, click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
@@ -75,7 +77,15 @@ export function openObject(account, container, row, may, { remove, changed }) {
     }
 
     void attempt(async () => {
-        preview.replaceChildren(...(await previewOf(account, container, row, may.sign)));
+        // A proxy of an earlier release cannot report the encryption. The line is then left out.
+        const encryption = await encryptionOf(account, container, row.name).catch(() => null);
+        lastBasicFact?.after(...pairs(encryption ? { Encryption: encryption.text } : {}));
+        if (encryption?.needsClientKey) {
+            message.textContent = "Only an S3 client that has the object's key can read it.";
+            footer.querySelectorAll(".needs-content").forEach((button) => button.setAttribute("disabled", ""));
+        } else {
+            preview.replaceChildren(...(await previewOf(account, container, row, may.sign)));
+        }
     });
     void attempt(async () => {
         const { metadata, deletedAt } = await account.metadata(container, row.name);

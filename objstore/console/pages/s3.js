@@ -51,3 +51,39 @@ export async function s3Request(account, method, bucket, subresource, { body, he
     const field = (/** @type {string} */ name) => xml?.querySelector(name)?.textContent ?? "";
     throw new S3Error(field("Message") || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));
 }
+
+/**
+ * Returns an error handler that yields null for an S3Error with this code, and rethrows any other error.
+ *
+ * @param {string} code such as "NoSuchBucketPolicy"
+ * @returns {(error: unknown) => null}
+ */
+export function orIfAbsent(code) {
+    return (error) => {
+        if (error instanceof S3Error && error.code === code) {
+            return null;
+        }
+        throw error;
+    };
+}
+
+/**
+ * Returns an XML element as text.
+ *
+ * @param {string} name
+ * @param {string} content XML
+ */
+export const tag = (name, content) => `<${name}>${content}</${name}>`;
+
+/** Escapes text for the content of an XML element. @param {string} text */
+export const escaped = (text) => text.replace(/[&<>\r]/g, (character) => `&#${character.charCodeAt(0)};`);
+
+/**
+ * Returns an element of a response as text, without namespaces.
+ *
+ * @param {Element} node
+ * @returns {string}
+ */
+export function serialized(node) {
+    return tag(node.localName, node.children.length > 0 ? [...node.children].map(serialized).join("") : escaped(node.textContent ?? ""));
+}

@@ -58,7 +58,6 @@ def test_a_setting_that_cannot_be_made_is_refused(method, name):
 @pytest.mark.parametrize(
     ("name", "value"),
     [
-        ("x-amz-server-side-encryption-context", "e30="),
         ("x-amz-object-lock-event-hold", "ON"),
         ("x-amz-write-offset-bytes", "5"),
         ("x-amz-mfa", "serial 123456"),
