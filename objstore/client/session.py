@@ -127,6 +127,14 @@ class Session:
         response, attempts = self._send_with_retries(request, also, self._retries, is_whole=True)
         return ApiResponse(response.status, response.headers, response.body, attempts)
 
+    def stream_signed(
+        self, method: str, target: str, sign: Callable[[str], Headers], body: ReplayableBody | None, *, repeats: bool
+    ) -> StreamingResponse:
+        """Like request_signed(), but streams both bodies. The caller must close a successful response."""
+        request = _Request(method, target, target, {}, body, is_from_root=True, sign=sign)
+        also = _REFUSALS | {HTTPStatus.NOT_IMPLEMENTED}
+        return self._send_with_retries(request, also, self._retries if repeats else 0, is_whole=False)[0]
+
     def pause(self, seconds: float) -> None:
         """Waits for the given time, or until stop() is called."""
         self._sleep(seconds)

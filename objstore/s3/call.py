@@ -56,6 +56,7 @@ _FORWARDED = frozenset(
         "HTTP_REFERER",
         "HTTP_TRANSFER_ENCODING",
         "HTTP_USER_AGENT",
+        "HTTP_X_AMZ_OBJSTORE_MODIFIED",
         "HTTP_X_TRANS_ID",
     }
 )

@@ -9,15 +9,18 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import TypeVar
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
 from objstore.client.account import Account
 from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.exchange import ReplayableBody, StreamingResponse
 from objstore.client.login import ApiResponse
 from objstore.core.names import wsgi_of
 from objstore.http.status import is_success
@@ -25,6 +28,8 @@ from objstore.s3.auth import signature_v4
 from objstore.s3.protocol.documents import parsed, text_in
 from objstore.s3.protocol.errors import S3Error
 
+_T = TypeVar("_T")
+_SPACES = re.compile(r"[ \t]+")
 _UNKNOWN_KEY = "InvalidAccessKeyId"
 _NO_KEY = "this login has no S3 access key; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of the same user"
 
@@ -33,6 +38,7 @@ _NO_KEY = "this login has no S3 access key; set AWS_ACCESS_KEY_ID and AWS_SECRET
 class S3Credentials:
     key_id: str
     secret: str = field(repr=False)
+    session_token: str = field(default="", repr=False)
 
 
 class S3Refused(RequestRefused):
@@ -50,11 +56,16 @@ class S3Client:
     account: The same account in the Swift API, for what S3 has no request for, such as quotas.
     """
 
-    def __init__(self, account: Account, credentials: Sequence[S3Credentials]) -> None:
-        """credentials: The key pairs to try. The first one that the cluster knows is used."""
+    def __init__(
+        self, account: Account, credentials: Sequence[S3Credentials], region: str = "", *, no_key: str = _NO_KEY
+    ) -> None:
+        """credentials: The key pairs to try. The first one that the cluster knows is used.
+        no_key: The message for the case that the cluster knows none of them.
+        """
         self.account = account
         self._credentials = list(credentials)
-        self._region = "us-east-1"
+        self._region = region or "us-east-1"
+        self._no_key = no_key
 
     def request(
         self,
@@ -65,15 +76,27 @@ class S3Client:
         headers: Mapping[str, str] | None = None,
     ) -> ApiResponse:
         """Sends a request and returns its successful response. path is the unquoted BUCKET or BUCKET/KEY."""
-        send = partial(self._send, method, path, query or {}, body, headers or {})
-        while self._credentials:
-            try:
-                return self._in_right_region(send)
-            except S3Refused as error:
-                if error.code != _UNKNOWN_KEY:
-                    raise
-                del self._credentials[0]
-        raise ClientError(_NO_KEY)
+        return self._with_known_key(partial(self._send, method, path, query or {}, body, headers or {}))
+
+    def stream(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str] | None = None,
+        body: ReplayableBody | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> StreamingResponse:
+        """Like request(), but streams both bodies and retries only a GET. The caller must close the response."""
+        sent = {**(headers or {}), "x-amz-content-sha256": "UNSIGNED-PAYLOAD"}
+
+        def send(credentials: S3Credentials) -> StreamingResponse:
+            target, sign = self._prepared(credentials, method, path, query or {}, sent)
+            response = self.account.session.stream_signed(method, target, sign, body, repeats=method == "GET")
+            if not is_success(response.status):
+                raise _refusal(path, response)
+            return response
+
+        return self._with_known_key(send)
 
     def read(self, bucket: str, subresource: str, *, absent: str = "") -> bytes | None:
         """Returns a configuration of a bucket, or None if the cluster responds with the error code `absent`."""
@@ -84,39 +107,71 @@ class S3Client:
                 return None
             raise
 
-    def _in_right_region(self, send: partial[ApiResponse]) -> ApiResponse:
+    def _with_known_key(self, send: Callable[[S3Credentials], _T]) -> _T:
+        for credentials in self._credentials:
+            try:
+                return self._in_right_region(partial(send, credentials))
+            except S3Refused as error:
+                if error.code != _UNKNOWN_KEY:
+                    raise
+                self._credentials = [other for other in self._credentials if other is not credentials]
+        raise ClientError(self._no_key)
+
+    def _in_right_region(self, send: Callable[[], _T]) -> _T:
         """Repeats a request once if the cluster checks regions and names another one."""
+        region = self._region
         try:
             return send()
         except S3Refused as error:
-            if error.region in ("", self._region):
+            if error.region in ("", region):
                 raise
             self._region = error.region
         return send()
 
     def _send(
-        self, method: str, path: str, query: Mapping[str, str], body: bytes, headers: Mapping[str, str]
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str],
+        body: bytes,
+        headers: Mapping[str, str],
+        credentials: S3Credentials,
     ) -> ApiResponse:
-        target = quote(f"/{path}")
-        parameters = "&".join(f"{quote(name, '')}={quote(value, '')}" for name, value in sorted(query.items()))
         sent = {name.lower(): value for name, value in headers.items()}
         sent["x-amz-content-sha256"] = hashlib.sha256(body).hexdigest()
         if body:
             sent["content-md5"] = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-        sign = partial(self._signed_headers, method, target, parameters, sent)
-        response = self.account.session.request_signed(method, target + (f"?{parameters}" if query else ""), sign, body)
+        target, sign = self._prepared(credentials, method, path, query, sent)
+        response = self.account.session.request_signed(method, target, sign, body)
         if not is_success(response.status):
             raise _refusal(path, response)
         return response
 
+    def _prepared(
+        self, credentials: S3Credentials, method: str, path: str, query: Mapping[str, str], headers: Mapping[str, str]
+    ) -> tuple[str, Callable[[str], dict[str, str]]]:
+        """Returns the quoted target with its query, and the function that signs each attempt."""
+        target = quote(f"/{path}")
+        parameters = "&".join(f"{quote(name, '')}={quote(value, '')}" for name, value in sorted(query.items()))
+        if credentials.session_token:
+            headers = {**headers, "x-amz-security-token": credentials.session_token}
+        sign = partial(self._signed_headers, credentials, method, target, parameters, headers)
+        return target + (f"?{parameters}" if query else ""), sign
+
     def _signed_headers(
-        self, method: str, target: str, parameters: str, headers: Mapping[str, str], host: str
+        self,
+        credentials: S3Credentials,
+        method: str,
+        target: str,
+        parameters: str,
+        headers: Mapping[str, str],
+        host: str,
     ) -> dict[str, str]:
         """Returns the headers together with Host and a signature of version 4."""
-        stamp, credentials = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), self._credentials[0]
+        stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
         signed = dict(sorted({**headers, "host": host, "x-amz-date": stamp}.items()))
         claim = signature_v4.ClaimV4(credentials.key_id, stamp[:8], self._region, tuple(signed), "", stamp)
-        lines = "".join(f"{name}:{' '.join(value.split())}\n" for name, value in signed.items())
+        lines = "".join(f"{name}:{_SPACES.sub(' ', value).strip(' ')}\n" for name, value in signed.items())
         names = ";".join(signed)
         canonical = "\n".join((method, target, parameters, lines, names, signed["x-amz-content-sha256"]))
         text = signature_v4.string_to_sign(claim, wsgi_of(canonical))
@@ -136,7 +191,7 @@ def response_document(body: bytes, root: str) -> Element:
         raise ClientError(f"the cluster's response is not a valid {root} document") from None
 
 
-def _refusal(path: str, response: ApiResponse) -> S3Refused:
+def _refusal(path: str, response: ApiResponse | StreamingResponse) -> S3Refused:
     try:
         error = parsed(response.body, "Error")
     except S3Error:

@@ -106,6 +106,11 @@ class ConditionalWrite:
         self._read_count = 0
         self._has_read = False
 
+    @property
+    def last_change(self) -> Timestamp:
+        """The timestamp of the name's latest write or deletion, as of the last evaluate()."""
+        return self._seen.touched
+
     def evaluate(self) -> Response | None:
         """Evaluates the condition. Returns the error response if it fails or cannot be evaluated, and None
         otherwise."""

@@ -10,12 +10,13 @@ import hashlib
 from collections.abc import Mapping
 from functools import partial
 
+from objstore.authz.original_time import ORIGINAL_TIME_KEY, take_original_time
 from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import title
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import BEFORE_COMMIT, UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
@@ -50,9 +51,34 @@ class ObjectPuts:
 
     def put(self, change: ObjectChange, length: int | None) -> Response:
         """Stores the object. `length` is the size of the body, or None if it is unknown."""
+        if ORIGINAL_TIME_KEY in change.request.environ:
+            dated = self._with_original_time(change)
+            if isinstance(dated, Response):
+                return dated
+            change = dated
         if length is not None and length <= SMALL_PUT_BYTES:
             return self._put_small(change, length)
         return self._put_large(change, length)
+
+    def _with_original_time(self, change: ObjectChange) -> ObjectChange | Response:
+        """Gives an imported object its original time, if that is later than every write of the name.
+
+        The PUT becomes a conditional write, so it gets 409 instead of being ordered before a concurrent write.
+        """
+        environ = change.request.environ
+        wanted = take_original_time(change.request, change.stamp)
+        if not isinstance(wanted, Timestamp):
+            return change if wanted is None else wanted
+        environ.setdefault(CONDITION, lambda: None)
+        conditional = self._changes.comparison(change)
+        assert conditional is not None
+        refused = conditional.evaluate()
+        if refused is not None:
+            return refused
+        if wanted <= conditional.last_change:
+            return change
+        environ["HTTP_X_TIMESTAMP"] = wanted.internal
+        return change._replace(stamp=wanted)
 
     def _put_small(self, change: ObjectChange, length: int) -> Response:
         request = change.request

@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from urllib.parse import unquote
 
 from objstore.authz.check import denial, side_effect_denial
+from objstore.authz.original_time import ORIGINAL_TIME_KEY
 from objstore.authz.removal import expected_refusal
 from objstore.authz.request_parser import VERSION_PARAMETER, requested_version, sets_expiry
 from objstore.core.errors import BadRequest
@@ -63,6 +64,7 @@ from objstore.middleware.objects.symlink import (
     store_link,
 )
 from objstore.middleware.objects.versioning.archive import SOURCE, internal_environ, mark_null, read_current, store
+from objstore.middleware.objects.versioning.original_time import version_time
 from objstore.runtime.clock import Clock
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.object_read import CHANGED
@@ -186,15 +188,18 @@ class ObjectVersions:
         if not is_enabled(info):
             return self._app(environ, start_response)
         self._authorize(environ, info)
-        at = self._clock.now()
+        now = self._clock.now()
+        at, link_at = self._times(environ, path, now)
         data = _data_environ(environ, path, at)
+        if at != now:
+            data[keys.CONDITION] = _unconditional
         response = call(self._app, data)
         if not response.is_success:
             start_response(response.status_line, response.header_list)
             return response.body
         response.discard()
         try:
-            linked = self.link(environ, path, self._version(data, path, at, response), follow_up_timestamp(at))
+            linked = self.link(environ, path, self._version(data, path, at, response), follow_up_timestamp(link_at))
         except VersioningRefused:
             self.remove(internal_environ(environ, "DELETE", version_path(path, at))).discard()
             raise
@@ -256,8 +261,9 @@ class ObjectVersions:
             return self._app(environ, start_response)
         self._authorize(environ, info)
         self._keep_current(environ, path)
-        at = self.store_marker(environ, path)
-        response = self.delete_behind_marker(environ, path, at)
+        now = self._clock.now()
+        at = self.store_marker(environ, path, at=self._times(environ, path, now)[0])
+        response = self.delete_behind_marker(environ, path, at, now)
         if response.status in _NOT_STORED:
             start_response(response.status_line, response.header_list)
             return response.body
@@ -294,12 +300,24 @@ class ObjectVersions:
 
     # Steps
 
-    def store_marker(self, environ: Environ, path: ClientPath, *, is_null: bool = False) -> Timestamp:
+    def _times(self, environ: Environ, path: ClientPath, now: Timestamp) -> tuple[Timestamp, Timestamp]:
+        """Returns the timestamps for a new version and for its link. Raises VersioningRefused."""
+        if ORIGINAL_TIME_KEY not in environ:
+            return now, now
+        current = self.current(environ, path)
+        at = version_time(self._app, environ, path, now, current.stamp if current.is_plain else None)
+        if isinstance(at, Response):
+            raise VersioningRefused(at)
+        return at, at if at > current.stamp else now
+
+    def store_marker(
+        self, environ: Environ, path: ClientPath, *, is_null: bool = False, at: Timestamp | None = None
+    ) -> Timestamp:
         """Stores a delete marker and returns its timestamp. With `is_null`, it is the null version in S3.
 
         Raises VersioningRefused.
         """
-        at = self._clock.now()
+        at = at or self._clock.now()
         marker = internal_environ(environ, "PUT", version_path(path, at), x_timestamp=at.internal)
         marker["CONTENT_TYPE"] = DELETED_TYPE
         marker[keys.CONTENT_TYPE_PARAMETERS] = DELETED_PARAMETER
@@ -311,10 +329,15 @@ class ObjectVersions:
             raise VersioningRefused(unavailable("The delete marker could not be stored."))
         return at
 
-    def delete_behind_marker(self, environ: Environ, path: ClientPath, marker: Timestamp) -> SubResponse:
-        """Forwards a DELETE whose delete marker has been stored, and removes the marker if the DELETE is refused."""
+    def delete_behind_marker(
+        self, environ: Environ, path: ClientPath, marker: Timestamp, now: Timestamp = ZERO
+    ) -> SubResponse:
+        """Forwards a DELETE whose delete marker has been stored, and removes the marker if the DELETE is refused.
+
+        now: The time for the tombstone if the marker is older. An old tombstone would be reclaimed too early.
+        """
         if keys.EXACT_DELETE not in environ:
-            environ["HTTP_X_TIMESTAMP"] = follow_up_timestamp(marker).internal
+            environ["HTTP_X_TIMESTAMP"] = follow_up_timestamp(max(marker, now)).internal
         response = call(self._app, environ)
         if response.status in _NOT_STORED:
             self.remove(internal_environ(environ, "DELETE", version_path(path, marker))).discard()
@@ -437,6 +460,10 @@ class ObjectVersions:
             Timestamp.parse(found) if found else None,
             Timestamp.parse(timestamp) if timestamp else ZERO,
         )
+
+
+def _unconditional() -> None:
+    """A condition that always holds. It makes the proxy refuse a write whose timestamp is not the latest."""
 
 
 def is_enabled(info: ContainerInfo) -> bool:

@@ -1,0 +1,38 @@
+"""The header with which an account's administrator gives an imported object its original modification time.
+
+The time becomes the timestamp of the write only if it is later than everything that is stored under the name, so it
+never changes the order of writes. Otherwise the write gets the current time. See decision 37.
+"""
+
+from __future__ import annotations
+
+import re
+
+from objstore.authz.check import is_owner
+from objstore.core.errors import BadRequest
+from objstore.core.http.headers import environ_key
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+
+ORIGINAL_TIME = "x-amz-objstore-modified"
+"""Both APIs use this name. Its prefix keeps the holder of a presigned URL from adding the header."""
+ORIGINAL_TIME_KEY = environ_key(ORIGINAL_TIME)
+_is_time = re.compile(r"[0-9]{1,10}(\.[0-9]{1,5})?").fullmatch
+
+
+def take_original_time(request: Request, now: Timestamp) -> Timestamp | Response | None:
+    """Removes the header from an authorized request. Returns its time, a refusal, or None to use the current time.
+
+    A time that is not in the past is not used, because the source's clock may be ahead. Raises BadRequest.
+    """
+    text = request.environ.pop(ORIGINAL_TIME_KEY, None)
+    if text is None:
+        return None
+    if not is_owner(request):
+        return page(HTTPStatus.FORBIDDEN, f"Only an administrator of the account may send {ORIGINAL_TIME}.")
+    if not _is_time(text):
+        raise BadRequest(f"{ORIGINAL_TIME} must be in Unix seconds with at most five decimals, not {text[:40]!r}.")
+    time = Timestamp.parse(text)
+    return time if time.is_set() and time < now else None
