@@ -42,6 +42,7 @@ COMMANDS = {
     "bucket": "create, list and remove buckets; set their quota, versioning and public access",
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
+    "import": "copy buckets with their versions and settings from another S3 or Swift store",
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
@@ -130,6 +131,8 @@ def _import_permanently(name: str) -> ModuleType:
 def _module_of(command: str) -> str:
     if command in _SUBCOMMANDS:
         return f"objstore.cli.objects.{command.replace(' ', '_')}"
+    if command == "import":
+        return "objstore.cli.importing.command"
     if command == "doctor":
         return "objstore.cli.doctor.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"

@@ -82,7 +82,7 @@ class StreamingResponse:
 
     def pieces(self, at_once_bytes: int) -> Iterator[bytes]:
         """Yields the body in chunks. A truncated body ends without an error. Raises OSError or HTTPException."""
-        left = self.size
+        left = self._response.length
         while piece := self._response.read(at_once_bytes):
             left = None if left is None else left - len(piece)
             yield piece

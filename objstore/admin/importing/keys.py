@@ -1,0 +1,159 @@
+"""Brings one key of the destination into the state that it has in the source."""
+
+from __future__ import annotations
+
+import http.client
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from objstore.admin.importing.journal import ImportJournal
+from objstore.admin.importing.model import (
+    BucketPair,
+    ImportRecord,
+    ImportWrite,
+    ListedObject,
+    MissingDependency,
+    ObjectContent,
+    is_transient,
+)
+from objstore.admin.importing.plan import KeyPlan, plan_key
+from objstore.admin.importing.report import ImportCounts, ImportProblem
+from objstore.client.errors import ClientError, Stopped
+from objstore.core.timestamp import Timestamp
+from objstore.core.version_names import NULL
+
+FOREIGN = "the destination has other data under this key, which the import did not write; delete or rename it there"
+_PAUSES_S = (0.0, 0.5, 2.0, 8.0)
+"""The pauses before each new listing of a key whose work has failed."""
+
+
+class KeyImport:
+    """The work on one key. After run(), `counts` and `problems` have the result.
+
+    is_waiting: A version refers to an object that the destination does not have yet.
+    """
+
+    def __init__(self, pair: BucketPair, journal: ImportJournal, key: str, *, rechecks: bool) -> None:
+        self._pair = pair
+        self._journal = journal
+        self._key = key
+        self._rechecks = rechecks
+        self.counts = ImportCounts()
+        self.problems: list[ImportProblem] = []
+        self.is_waiting = False
+
+    def run(self, plan: KeyPlan, pause: Callable[[float], None]) -> None:
+        """Executes the plan. After a transient failure, it lists the key in both stores and starts again.
+
+        Raises Stopped.
+        """
+        for attempt in range(len(_PAUSES_S) + 1):
+            self.problems, self.counts.failed = [], 0
+            try:
+                self._execute(self._new_plan() if attempt else plan)
+                return
+            except Stopped:
+                raise
+            except (ClientError, OSError, http.client.HTTPException) as error:
+                self._fail("", _describe(error))
+            if attempt < len(_PAUSES_S):
+                pause(_PAUSES_S[attempt])
+
+    def _new_plan(self) -> KeyPlan:
+        pair, key = self._pair, self._key
+        source, destination = list(pair.source_versions(key)), list(pair.destination_versions(key))
+        return plan_key(source, destination, self._journal.records(pair.name, key))
+
+    def _execute(self, plan: KeyPlan) -> None:
+        for record in plan.recovered:
+            self._journal.update(record, record.destination_id, record.content)
+        for record in plan.void:
+            # An unacknowledged write may still arrive, so its record stays until another write has succeeded.
+            if record.destination_id:
+                self._journal.forget(record)
+        if plan.has_foreign and plan.missing:
+            self._fail("", FOREIGN)
+            return
+        surplus, settled = list(plan.surplus), set()
+        newest_ticks, has_written = plan.newest_ticks, False
+        for version, copy, record in plan.versions:
+            with self._reporting(version.id):
+                # Versions can only be appended, so those that follow a newly copied one are copied again.
+                if copy is None or has_written:
+                    earlier = record
+                    newest_ticks = max(version.ticks, newest_ticks + 1)
+                    record = self._copy(version, Timestamp(newest_ticks), surplus)
+                    surplus += [earlier] if earlier is not None else []
+                    has_written = True
+                settled.add(version.id)
+                if record is not None:
+                    self._refresh(version, record, is_due=self._rechecks and not has_written)
+        if has_written:
+            for record in plan.void:
+                if not record.destination_id:
+                    self._journal.forget(record)
+        listed = {each.version.id for each in plan.versions}
+        for record in surplus:
+            with self._reporting(record.source_id):
+                is_gone = record.source_id not in listed and not self._pair.is_in_source(record)
+                if is_gone or record.source_id in settled:
+                    self._pair.remove(record)
+                    self._journal.forget(record)
+                    self.counts.removed += 1
+
+    def _copy(self, version: ListedObject, time: Timestamp, surplus: list[ImportRecord]) -> ImportRecord:
+        """Copies a version. If that replaces an unversioned object, its record is removed from `surplus`."""
+        replaces = next((record for record in surplus if record.destination_id == NULL), None)
+        announced: list[ImportRecord] = []
+
+        def announce(content: ObjectContent) -> None:
+            announced.append(self._journal.announce(self._pair.name, version, content))
+
+        try:
+            destination_id = self._pair.copy(version, ImportWrite(time, replaces, announce))
+        except ClientError as error:
+            if announced and not is_transient(error):
+                self._journal.forget(announced[-1])
+            raise
+        record = self._journal.update(announced[-1], destination_id, announced[-1].content)
+        if replaces is not None and destination_id == NULL:
+            self._journal.forget(replaces)
+            surplus.remove(replaces)
+        self.counts.copied += 1
+        self.counts.copied_bytes += version.size_bytes
+        return record
+
+    def _refresh(self, version: ListedObject, record: ImportRecord, *, is_due: bool) -> None:
+        saved = [record.content]
+
+        def save(content: ObjectContent) -> None:
+            self._journal.update(record, record.destination_id, content)
+            saved.append(content)
+
+        if not version.is_marker and (is_due or not record.content.is_complete):
+            self._pair.refresh(version, record, save)
+            self.counts.updated += record.content.is_complete and saved[-1].attributes != record.content.attributes
+        if saved[-1].lost:
+            self.problems.append(ImportProblem(self._pair.name, self._key, version.id, saved[-1].lost))
+
+    @contextmanager
+    def _reporting(self, version_id: str) -> Iterator[None]:
+        """Reports a permanent failure of one version, so that the other versions of the key are still processed."""
+        try:
+            yield
+        except Stopped:
+            raise
+        except ClientError as error:
+            if is_transient(error):
+                raise
+            self.is_waiting |= isinstance(error, MissingDependency)
+            self._fail(version_id, str(error))
+
+    def _fail(self, version_id: str, reason: str) -> None:
+        self.counts.failed += 1
+        reason = reason.removeprefix(f"{self._pair.name}/{self._key}: ")
+        self.problems.append(ImportProblem(self._pair.name, self._key, version_id, reason))
+
+
+def _describe(error: Exception) -> str:
+    return str(error) or type(error).__name__

@@ -1,0 +1,202 @@
+"""One pass of the import over a bucket: list both stores, plan, copy in parallel, and copy the settings."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from queue import SimpleQueue
+from typing import Protocol
+
+from objstore.admin.importing.journal import DESTINATION, SOURCE, ImportJournal
+from objstore.admin.importing.keys import FOREIGN, KeyImport
+from objstore.admin.importing.model import BucketPair, ListedObject, NotImportable
+from objstore.admin.importing.plan import KeyPlan, plan_key
+from objstore.admin.importing.report import ImportCounts, ImportProblem
+from objstore.client.errors import ClientError, Stopped
+from objstore.client.transfer.workers import JobResult, JobStatus, TransferJob, TransferProgress, Workers
+
+_FINAL_ROUNDS = 3
+"""How often the final pass lists a bucket until it finds no change."""
+_DEPENDENCY_ROUNDS = 12
+"""Manifests can be nested ten deep, and each round copies at least one level."""
+_FINISHED, _SOURCE_NAME = "finished", "source"
+_STILL_CHANGING = "the source is still changing; stop its clients and repeat the final pass"
+
+
+class ImportObserver(Protocol):
+    """Receives the events of a pass, all in the thread that runs it."""
+
+    def listing(self, bucket: str, count: int) -> None: ...
+
+    def copying(self, bucket: str, progress: TransferProgress) -> None: ...
+
+    def problem(self, problem: ImportProblem) -> None: ...
+
+    def bucket_done(self, bucket: str, counts: ImportCounts, *, is_finished: bool) -> None: ...
+
+
+class PlannedProgress(TransferProgress):
+    """Progress whose totals are set before the first job starts."""
+
+    def expect(self, size_bytes: int) -> None:
+        pass
+
+
+@dataclass(frozen=True, slots=True)
+class ImportPass:
+    """A pass over all selected buckets.
+
+    pause: Waits for a number of seconds, or until the import is interrupted.
+    rechecks: Also compares the attributes that listings do not show, with a request for each version.
+    is_final: Verifies that the source no longer changes, and copies the settings that act on objects.
+    """
+
+    journal: ImportJournal
+    workers: Workers
+    observer: ImportObserver
+    pause: Callable[[float], None]
+    rechecks: bool = False
+    is_final: bool = False
+    is_dry: bool = False
+
+    def run(self, pairs: Sequence[BucketPair]) -> ImportCounts:
+        """Returns the total counts. Raises Stopped or sqlite3.Error."""
+        total = ImportCounts()
+        waiting = [(pair, ImportCounts()) for pair in pairs]
+        may_wait = True
+        for rounds_left in reversed(range(_DEPENDENCY_ROUNDS)):
+            current, waiting, copied = waiting, [], 0
+            for pair, counts in current:
+                copied -= counts.copied
+                if self._bucket(pair, counts, may_wait=may_wait and rounds_left > 0):
+                    total.add(counts)
+                else:
+                    waiting.append((pair, counts))
+                copied += counts.copied
+            may_wait = copied > 0
+        return total
+
+    def _bucket(self, pair: BucketPair, counts: ImportCounts, *, may_wait: bool) -> bool:
+        """Adds to `counts`. Returns False if the bucket must be visited again after the other buckets."""
+        is_finished = bool(self.journal.fact(pair.name, _FINISHED))
+        try:
+            self._check_source(pair)
+            if not is_finished:
+                reasons = pair.prepare(is_dry=self.is_dry)
+                if not self._objects(pair, counts, rechecks=self.rechecks or self.is_final, may_wait=may_wait):
+                    return False
+                if not self.is_dry:
+                    is_finished = self._finish(pair, counts, reasons)
+                for reason in dict.fromkeys(reasons):
+                    self._report(ImportProblem(pair.name, "", "", reason), counts)
+        except Stopped:
+            raise
+        except ClientError as error:
+            self._report(ImportProblem(pair.name, "", "", str(error).removeprefix(f"{pair.name}: ")), counts)
+        self.journal.clear_listings()
+        self.observer.bucket_done(pair.name, counts, is_finished=is_finished)
+        return True
+
+    def _check_source(self, pair: BucketPair) -> None:
+        """Refuses a second source for a bucket, because the copies of the first would count as deleted."""
+        known = self.journal.fact(pair.name, _SOURCE_NAME)
+        if known not in ("", pair.source_name):
+            raise NotImportable(f"this bucket is the copy of {known}; choose another name for {pair.source_name}")
+
+    def _finish(self, pair: BucketPair, counts: ImportCounts, reasons: list[str]) -> bool:
+        """Copies the remaining settings, and adds to `reasons`. Returns whether the bucket's import has ended."""
+        is_stable = self.is_final and self._settle(pair, counts)
+        if self.is_final and not is_stable:
+            reasons.append(_STILL_CHANGING)
+        not_copied = pair.finish(is_final=is_stable, has_foreign=counts.foreign_keys > 0)
+        reasons += not_copied
+        is_finished = is_stable and not counts.failed and not reasons
+        if is_finished:
+            self.journal.set_fact(pair.name, _FINISHED, "true")
+        return is_finished
+
+    def _settle(self, pair: BucketPair, counts: ImportCounts) -> bool:
+        """Repeats the comparison of the listings, and returns whether it has found no change."""
+        for _ in range(_FINAL_ROUNDS):
+            again = ImportCounts()
+            self._objects(pair, again, rechecks=False, may_wait=False, is_silent=counts.problems > 0)
+            if not counts.problems:
+                counts.failed, counts.problems = again.failed, again.problems
+            counts.add(ImportCounts(again.copied, again.copied_bytes, updated=again.updated, removed=again.removed))
+            if not again.changes:
+                return True
+        return False
+
+    def _objects(
+        self, pair: BucketPair, counts: ImportCounts, *, rechecks: bool, may_wait: bool, is_silent: bool = False
+    ) -> bool:
+        """Copies the changes of all keys. Returns False if some keys wait for objects of other buckets."""
+        journal, earlier_copies = self.journal, counts.copied
+        journal.clear_listings()
+        journal.add_listing(SOURCE, self._counted(pair, pair.source_versions()))
+        journal.add_listing(DESTINATION, self._counted(pair, pair.destination_versions()))
+        progress = self.workers.progress = PlannedProgress(is_complete=True)
+        counts.unchanged, counts.foreign_keys = 0, 0
+        journal.add_work(self._keys_with_work(pair, counts, progress, rechecks=rechecks))
+        counts.unchanged = max(counts.unchanged - earlier_copies, 0)
+        if self.is_dry:
+            return True
+        journal.set_fact(pair.name, _SOURCE_NAME, pair.source_name)
+        done: SimpleQueue[KeyImport] = SimpleQueue()
+        jobs = (self._job(pair, key, done, rechecks=rechecks) for key in journal.work())
+        is_waiting = False
+        for _ in self.workers.run(jobs, partial(self.observer.copying, pair.name, progress)):
+            while not done.empty():
+                work = done.get()
+                if work.is_waiting and may_wait:
+                    is_waiting, work.problems, work.counts.failed = True, [], 0
+                counts.add(work.counts)
+                for problem in work.problems if not is_silent else ():
+                    self._report(problem, counts)
+        return not is_waiting
+
+    def _counted(self, pair: BucketPair, versions: Iterable[ListedObject]) -> Iterator[ListedObject]:
+        for count, version in enumerate(versions):
+            if not count % 1000:
+                self.observer.listing(pair.name, count)
+            yield version
+
+    def _keys_with_work(
+        self, pair: BucketPair, counts: ImportCounts, progress: TransferProgress, *, rechecks: bool
+    ) -> Iterator[str]:
+        for key in self.journal.keys(pair.name):
+            plan = self._plan(pair, key)
+            missing = plan.missing
+            size_bytes = sum(version.size_bytes for version in missing)
+            counts.unchanged += len(plan.versions) - len(missing)
+            counts.foreign_keys += plan.has_foreign
+            if not self.is_dry:
+                if plan.has_work(rechecks=rechecks):
+                    progress.files += 1
+                    progress.size_bytes += size_bytes
+                    yield key
+            elif plan.has_foreign and missing:
+                counts.failed += 1
+                self._report(ImportProblem(pair.name, key, "", FOREIGN), counts)
+            else:
+                listed = {each.version.id for each in plan.versions}
+                gone = [record for record in plan.surplus if record.source_id not in listed]
+                counts.add(ImportCounts(len(missing), size_bytes, removed=len(gone)))
+
+    def _plan(self, pair: BucketPair, key: str) -> KeyPlan:
+        return plan_key(*self.journal.listed(key), self.journal.records(pair.name, key))
+
+    def _job(self, pair: BucketPair, key: str, done: SimpleQueue[KeyImport], *, rechecks: bool) -> TransferJob:
+        plan, work = self._plan(pair, key), KeyImport(pair, self.journal, key, rechecks=rechecks)
+
+        def run() -> JobResult:
+            work.run(plan, self.pause)
+            done.put(work)
+            return JobResult(JobStatus.COPIED, key)
+
+        return TransferJob(key, key, sum(version.size_bytes for version in plan.missing), run)
+
+    def _report(self, problem: ImportProblem, counts: ImportCounts) -> None:
+        counts.problems += 1
+        self.observer.problem(problem)

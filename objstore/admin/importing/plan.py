@@ -1,0 +1,111 @@
+"""Compares the versions of one key in both stores with the journal's records. The module is pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from objstore.admin.importing.model import ImportRecord, ListedObject
+from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.core.version_names import NULL
+
+
+class PlannedVersion(NamedTuple):
+    """A version of the source.
+
+    copy: The version in the destination that corresponds to it, or None.
+    record: The record of that copy, or None if the import did not write it.
+    """
+
+    version: ListedObject
+    copy: ListedObject | None = None
+    record: ImportRecord | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class KeyPlan:
+    """The state of a key.
+
+    versions: The versions of the source, oldest first.
+    recovered: The records of writes that succeeded although their acknowledgement was lost.
+    surplus: The records of copies that correspond to no version of the source, or are out of order.
+    void: The records for which the destination has no version.
+    has_foreign: The destination has a version that is neither the import's nor equal to one of the source.
+    newest_ticks: The time of the newest version in the destination, or 0 if it has no versions with ids.
+    """
+
+    versions: Sequence[PlannedVersion]
+    recovered: Sequence[ImportRecord]
+    surplus: Sequence[ImportRecord]
+    void: Sequence[ImportRecord]
+    has_foreign: bool
+    newest_ticks: int
+
+    @property
+    def missing(self) -> list[ListedObject]:
+        return [each.version for each in self.versions if each.copy is None]
+
+    def has_work(self, *, rechecks: bool) -> bool:
+        """Returns whether the key needs a request, a change of the journal, or a line in the report."""
+        records = [each.record for each in self.versions if each.record is not None]
+        if any(rechecks or record.content.lost or not record.content.is_complete for record in records):
+            return True
+        return bool(self.missing or self.recovered or self.surplus or any(each.destination_id for each in self.void))
+
+
+def plan_key(
+    source: Sequence[ListedObject], destination: Sequence[ListedObject], records: Sequence[ImportRecord]
+) -> KeyPlan:
+    """Returns the plan for a key, given its versions in the order of the listings, which is newest first."""
+    # Some stores list delete markers apart from versions. Times within a second are less reliable than the order.
+    history = sorted(reversed(source), key=lambda each: (each.is_latest, each.ticks // TICKS_PER_SECOND))
+    copies = list(reversed(destination))
+    owned, recovered = _owners(copies, records)
+    candidates: dict[object, deque[int]] = defaultdict(deque)
+    for index, copy in enumerate(copies):
+        candidates[owned[index].identity if index in owned else (copy.etag, copy.size_bytes)].append(index)
+    versions, used, position = [], set(), -1
+    for version in history:
+        found = _next_after(candidates[version.identity], position)
+        if found is None:
+            found = _next_after(candidates[version.etag, version.size_bytes], position)
+        if found is None:
+            versions.append(PlannedVersion(version))
+        else:
+            versions.append(PlannedVersion(version, copies[found], owned.get(found)))
+            used.add(found)
+            position = found
+    numbers = {record.number for record in owned.values()}
+    return KeyPlan(
+        versions,
+        recovered,
+        [record for index, record in sorted(owned.items()) if index not in used],
+        [record for record in records if record.number not in numbers],
+        has_foreign=len(used | owned.keys()) < len(copies),
+        newest_ticks=max((copy.ticks for copy in copies if copy.id != NULL), default=0),
+    )
+
+
+def _owners(
+    copies: Sequence[ListedObject], records: Sequence[ImportRecord]
+) -> tuple[dict[int, ImportRecord], list[ImportRecord]]:
+    """Returns the records of the copies that the import wrote, by index, and those of them that were unacknowledged."""
+    acknowledged = {record.destination_id: record for record in records}
+    announced = {record.content.etag: record for record in records if not record.destination_id}
+    owned, recovered = {}, []
+    for index, copy in reversed(list(enumerate(copies))):
+        record = acknowledged.get(copy.id)
+        if record is not None and (copy.id != NULL or record.content.etag == copy.etag):
+            owned[index] = record
+        elif copy.etag in announced:
+            owned[index] = replace(announced.pop(copy.etag), destination_id=copy.id)
+            recovered.append(owned[index])
+    return owned, recovered
+
+
+def _next_after(indexes: deque[int], position: int) -> int | None:
+    while indexes and indexes[0] <= position:
+        indexes.popleft()
+    return indexes[0] if indexes else None

@@ -1,0 +1,64 @@
+"""Copies the settings of a bucket without replacing any that someone else has made in the destination."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from objstore.admin.importing.journal import ImportJournal
+from objstore.client.errors import ClientError, Stopped
+
+_PREFIX = "setting "
+_UNKNOWN = "?"
+
+
+class SettingsLedger:
+    """The journal's knowledge of one bucket's settings: what the import sent, and what the destination then showed."""
+
+    def __init__(self, journal: ImportJournal, bucket: str) -> None:
+        self._journal = journal
+        self._bucket = bucket
+
+    @property
+    def names(self) -> set[str]:
+        """The settings that the import has written."""
+        return set(self._journal.facts(self._bucket, _PREFIX))
+
+    def copy(self, name: str, wanted: str, read: Callable[[], str], write: Callable[[str], None]) -> None:
+        """Writes a setting if it has changed in the source. An empty value means that it is not set.
+
+        Raises ClientError, also if the destination has a value that the import did not write.
+        """
+        before = self._journal.fact(self._bucket, _PREFIX + name)
+        sent, _, shown = before.partition(" ")
+        if sent == _digest(wanted):
+            return
+        current = read()
+        if current and shown != _UNKNOWN and _digest(current) != shown:
+            if current == wanted or not wanted:
+                return
+            raise ClientError("the destination has its own value, which the import does not replace")
+        self._journal.set_fact(self._bucket, _PREFIX + name, f"{_UNKNOWN} {_UNKNOWN}")
+        try:
+            write(wanted)
+        except ClientError:
+            if read() == current:
+                self._journal.set_fact(self._bucket, _PREFIX + name, before)
+            raise
+        self._journal.set_fact(self._bucket, _PREFIX + name, f"{_digest(wanted)} {_digest(read())}" if wanted else "")
+
+
+@contextmanager
+def reporting(name: str, bucket: str, reasons: list[str]) -> Iterator[None]:
+    """Adds a failure to `reasons`, so that the other settings are still copied."""
+    try:
+        yield
+    except Stopped:
+        raise
+    except ClientError as error:
+        reasons.append(f"setting {name}: {str(error).removeprefix(f'{bucket}: ')}")
+
+
+def _digest(value: str) -> str:
+    return hashlib.sha256(value.encode("utf-8", "surrogateescape")).hexdigest() if value else ""

@@ -1,0 +1,265 @@
+"""The BucketPair for a Swift source, which writes through the Swift API of the cluster.
+
+Manifests and symlinks are copied as they are, and segments as the ordinary objects that they are. A container therefore
+keeps its name, and a manifest waits until the container with its segments has been copied.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from objstore.admin.importing.bodies import RelayedBody, md5_of
+from objstore.admin.importing.journal import ImportJournal
+from objstore.admin.importing.model import (
+    MARKER,
+    ImportRecord,
+    ImportWrite,
+    ListedObject,
+    MissingDependency,
+    NotImportable,
+    ObjectContent,
+    listed_ticks,
+)
+from objstore.admin.importing.settings import SettingsLedger, reporting
+from objstore.authz.original_time import ORIGINAL_TIME
+from objstore.client.account import Account
+from objstore.client.errors import ClientError, RequestRefused
+from objstore.client.exchange import BytesBody, ReplayableBody, StreamingResponse
+from objstore.client.transfer.workers import Workers
+from objstore.core.http.headers import is_true
+from objstore.core.version_names import NULL, is_deleted
+from objstore.http.status import HTTPStatus
+
+_AS_STORED = {"multipart-manifest": "get", "format": "raw", "symlink": "get"}
+_CHANGEABLE = frozenset({
+    "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
+    "x-delete-at", "x-object-manifest", "x-robots-tag",
+})  # fmt: skip
+_LINK = ("x-symlink-target", "x-symlink-target-account", "x-symlink-target-etag")
+_ACLS = ("x-container-read", "x-container-write")
+_IN_FINAL_PASS = (
+    "x-versions-location", "x-history-location", "x-container-meta-quota-bytes", "x-container-meta-quota-count",
+)  # fmt: skip
+"""These settings would archive or refuse the import's own writes."""
+_GRANT_ACCESS = (*_ACLS, "x-container-meta-temp-url-key", "x-container-meta-temp-url-key-2")
+_VERSIONING, _VERSION_ID = "x-versions-enabled", "x-object-version-id"
+_HIDDEN = "hidden"
+"""The id of the delete marker that stands for an object which has versions but no current one, as after its expiry."""
+_PAGE_ROWS, _KEY_PAGE_ROWS = 1000, 50
+
+
+class SwiftContainerPair:
+    """See BucketPair."""
+
+    def __init__(
+        self,
+        source: Account,
+        destination: Account,
+        name: str,
+        journal: ImportJournal,
+        workers: Workers,
+        *,
+        keeps_times: bool,
+    ) -> None:
+        self.source_name = self.name = name
+        self._source, self._destination = source, destination
+        self._workers, self._keeps_times = workers, keeps_times
+        self._ledger = SettingsLedger(journal, name)
+        self._exists = self._is_source_versioned = self._is_versioned = False
+
+    def prepare(self, *, is_dry: bool) -> list[str]:
+        found, own = self._settings(self._source), self._destination.head(f"/{self.name}")
+        self._exists = own is not None or not is_dry
+        self._is_source_versioned = _VERSIONING in found
+        self._is_versioned = _VERSIONING in (own or {}) or (self._is_source_versioned and not is_dry)
+        reasons = []
+        if found.get("x-container-sync-to"):
+            reasons.append("setting x-container-sync-to: set up container sync again after the switch")
+        if is_dry:
+            return reasons
+        if own is None:
+            policy = found.get("x-storage-policy", "")
+            policies = self._destination.info.get("swift", {}).get("policies", ())
+            is_known = any(policy.lower() == each.get("name", "").lower() for each in policies)
+            self._destination.put(f"/{self.name}", headers={"X-Storage-Policy": policy} if is_known else {})
+        if self._is_versioned and not is_true((own or {}).get(_VERSIONING)):
+            self._set(_VERSIONING, "true")
+        for name in self._ledger.names.intersection(_IN_FINAL_PASS):
+            self._copy_setting(name, "")
+        return reasons
+
+    def finish(self, *, is_final: bool, has_foreign: bool) -> list[str]:
+        found, written = self._settings(self._source), self._ledger.names
+        names = {name for name in found if name.startswith("x-container-meta-") or name in _ACLS + _IN_FINAL_PASS}
+        reasons: list[str] = []
+        for name in sorted(names | written):
+            with reporting(name, self.name, reasons):
+                if has_foreign and name in _GRANT_ACCESS and name not in written:
+                    raise ClientError("it would also apply to objects in the destination that are not from the source")
+                if is_final or name not in _IN_FINAL_PASS:
+                    self._copy_setting(name, found.get(name, ""))
+        if is_final and self._is_source_versioned and not is_true(found.get(_VERSIONING)):
+            self._set(_VERSIONING, "false")
+        return reasons
+
+    def source_versions(self, key: str | None = None) -> Iterator[ListedObject]:
+        newest, has_current = None, True
+        for version in _listing(self._source, self.name, key, is_versioned=self._is_source_versioned):
+            if newest is None or version.key != newest.key:
+                yield from _hiding_marker(newest, has_current)
+                newest, has_current = version, False
+            has_current |= version.is_latest
+            yield version
+        yield from _hiding_marker(newest, has_current)
+
+    def destination_versions(self, key: str | None = None) -> Iterator[ListedObject]:
+        if not self._exists:
+            return iter(())
+        return _listing(self._destination, self.name, key, is_versioned=self._is_versioned)
+
+    def copy(self, version: ListedObject, write: ImportWrite) -> str:
+        path = f"/{self.name}/{version.key}"
+        headers = {ORIGINAL_TIME: write.time.normal} if self._keeps_times else {}
+        if version.is_marker:
+            write.announce(ObjectContent(MARKER))
+            also = (HTTPStatus.NOT_FOUND,)  # The marker is stored even if the object has no current version.
+            deleted = self._destination.session.request("DELETE", path, headers=headers, also=also, repeats=False)
+            return deleted.headers.get(_VERSION_ID, "")
+        if not self._is_versioned:
+            headers |= {"if-none-match": "*"} if write.replaces is None else self._unchanged(write.replaces)
+        with self._source.session.reading(path, query=self._source_query(version.id)) as response:
+            found = response.headers
+            attributes = _attributes(found)
+            body, query, etag = self._body(version, response, headers)
+            write.announce(ObjectContent(etag, attributes))
+            try:
+                stored = self._destination.session.request(
+                    "PUT", path, query=query, headers=headers | attributes, body=body, repeats=False
+                )
+            except RequestRefused as error:
+                if error.status == HTTPStatus.UNPROCESSABLE_ENTITY:
+                    raise NotImportable("the body does not match the source's ETag, so it may be damaged") from None
+                is_link = "x-symlink-target-etag" in found
+                if error.status == (HTTPStatus.BAD_REQUEST if query else HTTPStatus.CONFLICT if is_link else 0):
+                    text = f"{error}; import the container with its {'segments' if query else 'target'} too"
+                    raise MissingDependency(text) from None
+                raise
+        return stored.headers.get(_VERSION_ID, NULL)
+
+    def _body(
+        self, version: ListedObject, response: StreamingResponse, headers: dict[str, str]
+    ) -> tuple[ReplayableBody, dict[str, str], str]:
+        """Returns the body and the query of the PUT, and the ETag that listings will show. Adds to `headers`."""
+        found = response.headers
+        etag = found.get("etag", "").strip('"')
+        if "x-symlink-target" in found:
+            md5_of(response)
+            headers |= {name: found[name] for name in _LINK if name in found}
+            if headers.get(_LINK[1]) == self._source.name:
+                del headers[_LINK[1]]
+            return BytesBody(), {}, version.etag
+        if is_true(found.get("x-static-large-object")):
+            # The destination compares every segment with the ETag and the size in the manifest.
+            manifest = b"".join(RelayedBody(response).pieces())
+            return BytesBody(manifest), {"multipart-manifest": "put"}, version.etag
+        headers["etag"] = etag
+        return RelayedBody(response, self._workers.progress.counter()), {}, etag
+
+    def refresh(self, version: ListedObject, record: ImportRecord, save: Callable[[ObjectContent], None]) -> None:
+        path = f"/{self.name}/{version.key}"
+        if not version.is_latest:
+            return  # Only the metadata of the current version can change.
+        wanted = _attributes(self._source.session.request("HEAD", path, query=self._source_query(version.id)).headers)
+        if wanted != record.content.attributes:
+            self._destination.session.request("POST", path, headers=wanted, also=(HTTPStatus.TEMPORARY_REDIRECT,))
+            save(replace(record.content, attributes=wanted))
+
+    def is_in_source(self, record: ImportRecord) -> bool:
+        if record.content.etag == MARKER:
+            return any(each.id == record.source_id for each in self.source_versions(record.key))
+        path, query = f"/{self.name}/{record.key}", self._source_query(record.source_id)
+        also = (HTTPStatus.NOT_FOUND,)
+        response = self._source.session.request("HEAD", path, query=query, headers={"X-Newest": "true"}, also=also)
+        return response.status != HTTPStatus.NOT_FOUND
+
+    def remove(self, record: ImportRecord) -> None:
+        path, session = f"/{self.name}/{record.key}", self._destination.session
+        if not self._is_versioned:
+            session.request("DELETE", path, headers=self._unchanged(record))
+            return
+        left = [each for each in self.destination_versions(record.key) if each.id != record.destination_id]
+        if left and not left[0].is_marker and not left[0].is_latest and left[0].id != NULL:
+            # The Swift API does not make the previous version current by itself.
+            session.request("PUT", path, query={"version-id": left[0].id})
+        if record.destination_id != NULL or not left:
+            session.request("DELETE", path, query={"version-id": record.destination_id}, also=(HTTPStatus.NOT_FOUND,))
+
+    def _unchanged(self, record: ImportRecord) -> dict[str, str]:
+        """Returns the condition that an unversioned object is still the import's own.
+
+        A condition refers to the stored bytes, whose ETag differs from the listed one for a manifest.
+        """
+        stored = self._destination.head(f"/{self.name}/{record.key}", {"multipart-manifest": "get", "symlink": "get"})
+        if stored is None or [each.etag for each in self.destination_versions(record.key)] != [record.content.etag]:
+            raise ClientError("another client has changed the object in the destination")
+        return {"if-match": stored.get("etag", "")}
+
+    def _source_query(self, version_id: str) -> dict[str, str]:
+        return _AS_STORED | ({"version-id": version_id} if self._is_source_versioned else {})
+
+    def _settings(self, account: Account) -> Mapping[str, str]:
+        found = account.head(f"/{self.name}")
+        if found is None:
+            raise NotImportable(f"the account {account.name} has no container with this name")
+        return found
+
+    def _copy_setting(self, name: str, wanted: str) -> None:
+        self._ledger.copy(
+            name, wanted, lambda: self._settings(self._destination).get(name, ""), partial(self._set, name)
+        )
+
+    def _set(self, name: str, value: str) -> None:
+        self._destination.post(f"/{self.name}", {name: value})
+
+
+def _attributes(found: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in found.items() if name in _CHANGEABLE or name.startswith("x-object-meta-")}
+
+
+def _hiding_marker(newest: ListedObject | None, has_current: bool) -> Iterator[ListedObject]:
+    if newest is not None and not has_current:
+        yield ListedObject(newest.key, _HIDDEN, MARKER, 0, newest.ticks + 1)
+
+
+def _listing(account: Account, container: str, key: str | None, *, is_versioned: bool) -> Iterator[ListedObject]:
+    query = {"format": "json", "limit": str(_PAGE_ROWS)}
+    if key is not None:
+        query |= {"prefix": key, "limit": str(_KEY_PAGE_ROWS)}
+    if is_versioned:
+        query["versions"] = ""
+    position: dict[str, str] = {}
+    while True:
+        body = account.get(f"/{container}", query | position).body
+        try:
+            items = json.loads(body or "[]")
+            rows = [_row(item) for item in items]
+        except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+            raise ClientError(f"{container}: the listing cannot be parsed") from None
+        yield from (row for row in rows if key in (None, row.key))
+        if not rows or key not in (None, rows[-1].key):
+            return
+        following = {"marker": rows[-1].key} | ({"version_marker": rows[-1].id} if is_versioned else {})
+        if following == position:
+            raise ClientError(f"{container}: the listing does not advance past {rows[-1].key!r}")
+        position = following
+
+
+def _row(item: Any) -> ListedObject:
+    version_id = str(item.get("version_id", NULL))
+    etag = MARKER if is_deleted(item["content_type"]) else str(item.get("slo_etag") or item["hash"]).strip('"')
+    ticks = listed_ticks(version_id, item["last_modified"])
+    return ListedObject(item["name"], version_id, etag, int(item["bytes"]), ticks, bool(item.get("is_latest", True)))

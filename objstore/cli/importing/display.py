@@ -1,0 +1,93 @@
+"""Shows the progress and the results of an import, as text or as one JSON object per line."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import asdict
+
+from objstore.admin.importing.report import ImportCounts, ImportProblem
+from objstore.cli.objects.progress import ProgressLines
+from objstore.cli.objects.remote import printable
+from objstore.cli.terminal import Terminal
+from objstore.client.transfer.workers import TransferProgress
+from objstore.core.sizes import describe_size
+from objstore.core.version_names import NULL
+
+_LINE_EVERY_S = 10.0
+
+
+class ImportDisplay:
+    """An ImportObserver. Without a terminal, progress is a line every ten seconds."""
+
+    def __init__(self, terminal: Terminal, *, is_json: bool, is_dry: bool) -> None:
+        self._terminal = terminal
+        self._is_json, self._is_dry = is_json, is_dry
+        self._shown: tuple[TransferProgress, ProgressLines] | None = None
+        self._last_line_s = time.monotonic()
+
+    def listing(self, bucket: str, count: int) -> None:
+        if self._is_line_due():
+            self._event({"type": "listing", "bucket": bucket, "listed": count}, f"{bucket}: {count} listed so far")
+
+    def copying(self, bucket: str, progress: TransferProgress) -> None:
+        if self._terminal.stderr.isatty() and not self._is_json:
+            if self._shown is None or self._shown[0] is not progress:
+                self.clear()
+                self._shown = progress, ProgressLines(self._terminal, progress)
+            self._shown[1].draw()
+        elif self._is_line_due():
+            numbers = {"keys_done": progress.files_done, "keys": progress.files}
+            numbers |= {"bytes_done": progress.done_bytes, "bytes": progress.size_bytes}
+            sizes = f"{describe_size(progress.done_bytes)} of {describe_size(progress.size_bytes)}"
+            text = f"{bucket}: {progress.files_done} of {progress.files} keys, {sizes}"
+            self._event({"type": "progress", "bucket": bucket, **numbers}, text)
+
+    def problem(self, problem: ImportProblem) -> None:
+        if self._is_json:
+            self._event({"type": "problem", **problem._asdict()}, "")
+            return
+        where = f"{problem.bucket}/{problem.key}" if problem.key else problem.bucket
+        version = f" (version {problem.version})" if problem.version not in ("", NULL) else ""
+        self.clear()
+        self._terminal.report_problem(printable(f"{where}{version}: {problem.reason}"))
+
+    def bucket_done(self, bucket: str, counts: ImportCounts, *, is_finished: bool) -> None:
+        text = self._summary(counts)
+        if is_finished:
+            text = f"{text}; the import has ended" if counts != ImportCounts() else "the import has ended"
+        self._event(
+            {"type": "bucket", "bucket": bucket, **asdict(counts), "finished": is_finished}, f"{bucket}: {text}"
+        )
+
+    def pass_done(self, counts: ImportCounts, advice: str) -> None:
+        self._event({"type": "pass", **asdict(counts), "dry_run": self._is_dry}, f"Total: {self._summary(counts)}")
+        if advice and not self._is_json:
+            self._terminal.say(advice)
+
+    def clear(self) -> None:
+        if self._shown is not None:
+            self._shown[1].clear()
+
+    def _summary(self, counts: ImportCounts) -> str:
+        copied, removed = ("to copy", "to remove") if self._is_dry else ("copied", "removed")
+        others = {
+            "unchanged": counts.unchanged,
+            "updated": counts.updated,
+            removed: counts.removed,
+            "not from the source": counts.foreign_keys,
+            "problem" if counts.problems == 1 else "problems": counts.problems,
+        }
+        first = f"{counts.copied} {copied} ({describe_size(counts.copied_bytes)})"
+        return ", ".join([first, *(f"{count} {name}" for name, count in others.items() if count)])
+
+    def _is_line_due(self) -> bool:
+        now_s = time.monotonic()
+        if now_s - self._last_line_s < _LINE_EVERY_S:
+            return False
+        self._last_line_s = now_s
+        return True
+
+    def _event(self, values: dict[str, object], text: str) -> None:
+        self.clear()
+        self._terminal.say(json.dumps(values) if self._is_json else printable(text))

@@ -1,0 +1,214 @@
+"""`objstore import` from a real MinIO."""
+
+import itertools
+import json
+import os
+import signal
+import subprocess
+import threading
+import time
+
+import pytest
+
+from tests.clients import tools
+from tests.clients.test_first_pages import MINIO
+from tests.s3.client import quoted
+from tests.s3.minio import KMS_KEY, running_minio
+from tests.support.cluster import until
+from tests.support.importing import (
+    KEY,
+    LIFECYCLE,
+    NEW,
+    VERSIONING,
+    Importer,
+    history,
+    import_cluster,
+    ok,
+    put_parts,
+    put_setting,
+    s3_client,
+    without_times,
+)
+
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
+MIB = 1 << 20
+TAGS = "<Tagging><TagSet><Tag><Key>state</Key><Value>{}</Value></Tag></TagSet></Tagging>"
+ODD_KEYS = ("a b+c%2F&=?.txt", "é/日本語", "folder/", "folder-x", " lead and trail ", "line\nbreak")
+_numbers = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def stores(tmp_path_factory):
+    program, drive = tools.from_conda_forge("minio", MINIO), tmp_path_factory.mktemp("minio")
+    with running_minio(str(program), drive, ("root", KEY), "localhost") as address:
+        with import_cluster(tmp_path_factory.mktemp("new") / "cluster", nodes=3, replicas=3) as cluster:
+            yield address, cluster, drive
+
+
+@pytest.fixture
+def old(stores):
+    return s3_client(stores[0], "root")
+
+
+@pytest.fixture
+def new(stores):
+    return s3_client(stores[1].address, NEW)
+
+
+@pytest.fixture
+def run(stores, tmp_path):
+    return Importer(stores[1], "http://{}:{}".format(*stores[0]), tmp_path, "root")
+
+
+@pytest.fixture
+def bucket(old):
+    name = f"bucket-{next(_numbers)}"
+    ok(old.put(f"/{name}"))
+    return name
+
+
+def next_second():
+    """Waits until a copy that lost its time would show another one."""
+    second = int(time.time())
+    until(lambda: time.time() > second + 1, "the next second")
+
+
+def test_objects_keep_their_etags_times_metadata_and_tags(old, new, run, bucket):
+    headers = {"content-type": "text/x-tale", "cache-control": "max-age=3", "content-encoding": "gzip"}
+    headers |= {"x-amz-meta-with_underscore": "a  b", "x-amz-tagging": "k=v%20w&empty="}
+    for key in ODD_KEYS:
+        ok(old.put(f"/{bucket}/{quoted(key)}", b"" if key.endswith("/") else key.encode(), headers))
+    ok(old.put(f"/{bucket}/streamed", os.urandom(3 * MIB)))
+    ok(old.put(f"/{bucket}/sse", b"secret", {"x-amz-server-side-encryption": "AES256"}))
+    ok(old.put(f"/{bucket}/summed", b"hello", {"x-amz-checksum-crc32": "NhCmhg=="}))
+    put_parts(old, f"/{bucket}/parts", [os.urandom(6 * MIB), os.urandom(5 * MIB + 1), b"end"], headers)
+    put_parts(old, f"/{bucket}/one-part", [b"only"])
+    next_second()
+    assert run(bucket, "--dry-run") == {"copied": 11, "dry_run": True}
+    assert new.head(f"/{bucket}").status == 404
+    assert run(bucket) == {"copied": 11}
+    assert history(new, bucket) == history(old, bucket)
+    assert new.get(f"/{bucket}/summed", {"x-amz-checksum-mode": "ENABLED"}).headers["x-amz-checksum-crc32"] == "NhCmhg=="
+    assert run(bucket) == {"unchanged": 11}
+
+    ok(old.put(f"/{bucket}/streamed", b"replaced"))
+    ok(old.delete(f"/{bucket}/parts"))
+    next_second()
+    assert run(bucket) == {"copied": 1, "removed": 1, "unchanged": 9}
+    assert history(new, bucket) == history(old, bucket)
+
+
+def test_versions_and_delete_markers_keep_their_order_and_follow_changes(old, new, run, bucket, tmp_path):
+    ok(old.put(f"/{bucket}/a", b"before versioning"))
+    put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Enabled"))
+    ids = [ok(old.put(f"/{bucket}/a", b"same")).headers["x-amz-version-id"] for _ in range(3)]
+    ok(old.delete(f"/{bucket}/a"))
+    put_parts(old, f"/{bucket}/a", [os.urandom(5 * MIB), b"end"])
+    ok(old.put(f"/{bucket}/b", b"hidden"))
+    marker = ok(old.delete(f"/{bucket}/b")).headers["x-amz-version-id"]
+    next_second()
+    assert run(bucket, "--version-map", tmp_path / "map") == {"copied": 8}
+    assert history(new, bucket) == history(old, bucket)
+    mapped = {row["source_id"]: row["id"] for row in map(json.loads, (tmp_path / "map").read_text().splitlines())}
+    assert len(mapped) == 8 and new.get(f"/{bucket}/a?versionId={mapped['null']}").body == b"before versioning"
+
+    ok(old.delete(f"/{bucket}/a?versionId={ids[1]}"))
+    ok(old.delete(f"/{bucket}/b?versionId={marker}"))
+    put_setting(old, f"/{bucket}/a?tagging&versionId={ids[0]}", TAGS.format("changed"))
+    put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Suspended"))
+    ok(old.put(f"/{bucket}/a", b"a new null version"))
+    assert run(bucket, "--final") == {"copied": 1, "removed": 3, "updated": 1, "unchanged": 5}
+    assert history(new, bucket) == history(old, bucket)
+    assert new.get(f"/{bucket}/b").body == b"hidden"
+    assert new.get(f"/{bucket}?versioning").texts("Status") == ["Suspended"]
+
+
+def test_settings_are_copied_and_lifecycle_rules_wait_for_the_final_pass(old, new, run, bucket, stores):
+    statement = {"Effect": "Allow", "Principal": {"AWS": ["*"]}, "Action": ["s3:GetObject"]}
+    policy = {"Version": "2012-10-17", "Statement": [statement | {"Resource": [f"arn:aws:s3:::{bucket}/*"]}]}
+    encryption = (
+        "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>AES256"
+        "</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>"
+    )
+    settings = {"policy": json.dumps(policy), "lifecycle": LIFECYCLE, "tagging": TAGS.format("x")}
+    for name, body in (settings | {"encryption": encryption}).items():
+        put_setting(old, f"/{bucket}?{name}", body)
+    ok(old.put(f"/{bucket}/page", b"public"))
+    names = f"{bucket}=renamed"
+    code, output, _ = run.text(names)
+    assert code == 0 and output.startswith("renamed: 1 copied (6 B") and "--final" in output
+    assert stores[1].raw_request("GET", "/renamed/page").status == 200
+    assert new.get("/renamed?tagging").texts("TagSet/Tag/Value") == ["x"]
+    assert b"AES256" in new.get("/renamed?encryption").body
+    assert new.get("/renamed?lifecycle").status == 404
+    ok(old.delete(f"/{bucket}?policy"))
+    assert run(names, "--final") == {"unchanged": 1}
+    assert new.get("/renamed?lifecycle").texts("Rule/ID") == ["old"]
+    assert new.get("/renamed?policy").status == 404
+
+    ok(new.delete("/renamed/page"))
+    assert run.text(names)[1].startswith("renamed: the import has ended\n")
+    assert new.get("/renamed/page").status == 404
+
+
+def test_an_unknown_kms_key_is_reported_and_the_object_stays_encrypted(old, new, run, bucket):
+    kms = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": KMS_KEY}
+    ok(old.put(f"/{bucket}/single", b"secret", kms))
+    put_parts(old, f"/{bucket}/parts", [b"x" * 5 * MIB, b"end"], kms)
+    for expected in ("copied", "unchanged"):
+        result = run(bucket, code=3)
+        assert result[expected] == 2 and all("encrypted with SSE-S3" in reason for reason in result["reasons"])
+    got = new.get(f"/{bucket}/single")
+    assert (got.body, got.headers["x-amz-server-side-encryption"]) == (b"secret", "AES256")
+    assert new.get(f"/{bucket}/parts").body == b"x" * 5 * MIB + b"end"
+
+
+def test_a_killed_import_resumes_without_duplicates(old, new, run, bucket):
+    put_setting(old, f"/{bucket}?versioning", VERSIONING.format("Enabled"))
+    for number in range(160):
+        target = f"/{bucket}/key-{number % 8}"
+        ok(old.delete(target) if number % 7 == 6 and number > 8 else old.put(target, b"the same body"))
+    put_parts(old, f"/{bucket}/big", [os.urandom(5 * MIB) for _ in range(4)])
+
+    def copied():
+        page = new.get(f"/{bucket}?versions")
+        return len(page.texts("*/VersionId"))
+
+    for least in (1, 30, 60, 90):
+        with subprocess.Popen(run.command(bucket), env=os.environ | run.environ) as process:
+            until(lambda least=least: copied() >= least, "more versions are copied")
+            process.kill()
+    assert set(run(bucket, "--final")) <= {"copied", "unchanged"}
+    assert history(new, bucket) == history(old, bucket)
+    assert new.get(f"/{bucket}?uploads").texts("Upload") == []
+
+
+def test_following_a_busy_source_ends_with_an_exact_copy(old, new, run, bucket, tmp_path):
+    is_done = threading.Event()
+
+    def write():
+        for number in itertools.takewhile(lambda _: not is_done.wait(0.02), itertools.count()):
+            target = f"/{bucket}/key-{number % 13}"
+            ok(old.delete(target) if number % 5 == 0 else old.put(target, os.urandom(number % 3 * 50_000)))
+
+    writer, log = threading.Thread(target=write), tmp_path / "log"
+    command = run.command(bucket, "--follow", "--interval", "1")
+    with log.open("w") as file, subprocess.Popen(command, env=os.environ | run.environ, stdout=file) as process:
+        writer.start()
+        try:
+            until(lambda: log.read_text().count("Total") >= 4, "four passes")
+            code, _, errors = run.text(bucket)
+            assert code == 1 and "another import is using this file" in errors
+        finally:
+            process.send_signal(signal.SIGINT)
+            is_done.set()
+            writer.join()
+    assert process.returncode == 130
+    run(bucket, "--final")
+    assert without_times(history(new, bucket)) == without_times(history(old, bucket))
+
+
+def test_wrong_credentials_and_missing_buckets_are_named(run):
+    assert run("missing", code=3)["reasons"] == [": The specified bucket does not exist (NoSuchBucket)"]
+    run.user = "stranger"
+    assert run.text() == (1, "", f"objstore: cannot read from {run.source}: the source does not know the access key\n")
