@@ -78,6 +78,7 @@ memcache_servers = 127.0.0.1:{memcached}
 use = egg:swift#symlink
 [filter:versioned_writes]
 use = egg:swift#versioned_writes
+allow_object_versioning = true
 """
 INTERNAL = """\
 [DEFAULT]

@@ -52,7 +52,9 @@ def test_coming_from_minio_moves_a_bucket_and_takes_over_the_port(machine):
     machine.run("""
         export MC_HOST_before=http://minioadmin:minioadmin@127.0.0.1:9000
         mc ready before
-        mc mb before/photos
+        mc mb --with-versioning before/photos
+        mc anonymous set download before/photos
+        mc ilm rule add --noncurrent-expire-days 30 before/photos
         mc cp --attr 'Animal=cat' ~/cat.jpg before/photos/2024/cat.jpg
     """)
 
@@ -60,7 +62,9 @@ def test_coming_from_minio_moves_a_bucket_and_takes_over_the_port(machine):
     assert "objstore down" in last
     stop_minio = f"kill {minio.pid}; while curl --silent --output /dev/null http://127.0.0.1:9000/; do :; done\n"
     check = "mc stat old/photos/2024/cat.jpg; curl --fail -o ~/back.jpg http://127.0.0.1:9000/photos/2024/cat.jpg\n"
-    printed = machine.run("".join([*before, stop_minio, last, check, "objstore bucket show photos"]))
+    printed = machine.run(
+        "".join([*before, stop_minio, last, check, "objstore bucket show photos; mc ilm rule export old/photos"])
+    )
     assert (machine.home / "back.jpg").read_bytes() == body
     assert re.search(r"X-Amz-Meta-Animal *: cat", printed) and re.search(r"Content-Type *: image/jpeg", printed)
-    assert "10 GiB" in printed
+    assert "10 GiB" in printed and '"NoncurrentDays":30' in printed

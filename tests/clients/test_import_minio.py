@@ -88,7 +88,9 @@ def test_objects_keep_their_etags_times_metadata_and_tags(old, new, run, bucket)
     assert new.head(f"/{bucket}").status == 404
     assert run(bucket) == {"copied": 11}
     assert history(new, bucket) == history(old, bucket)
-    assert new.get(f"/{bucket}/summed", {"x-amz-checksum-mode": "ENABLED"}).headers["x-amz-checksum-crc32"] == "NhCmhg=="
+    assert (
+        new.get(f"/{bucket}/summed", {"x-amz-checksum-mode": "ENABLED"}).headers["x-amz-checksum-crc32"] == "NhCmhg=="
+    )
     assert run(bucket) == {"unchanged": 11}
 
     ok(old.put(f"/{bucket}/streamed", b"replaced"))
@@ -137,7 +139,7 @@ def test_settings_are_copied_and_lifecycle_rules_wait_for_the_final_pass(old, ne
     names = f"{bucket}=renamed"
     code, output, _ = run.text(names)
     assert code == 0 and output.startswith("renamed: 1 copied (6 B") and "--final" in output
-    assert stores[1].raw_request("GET", "/renamed/page").status == 200
+    assert stores[1].raw_request("GET", "/renamed/page")[0] == 200
     assert new.get("/renamed?tagging").texts("TagSet/Tag/Value") == ["x"]
     assert b"AES256" in new.get("/renamed?encryption").body
     assert new.get("/renamed?lifecycle").status == 404

@@ -35,16 +35,17 @@ def import_cluster(directory, **options):
 
 @dataclass
 class Importer:
-    """Runs the command from `source` into the account `new`, as the user `OLD` of the source."""
+    """Runs the command from `source` into the account `new`. `user` and `key` are for the source."""
 
     cluster: Cluster
     source: str
     home: Path
     user: str = OLD
+    key: str = KEY
 
     @property
     def environ(self):
-        keys = {"ACCESS_KEY": self.user, "SECRET_KEY": KEY, "USER": self.user, "KEY": KEY}
+        keys = {"ACCESS_KEY": self.user, "SECRET_KEY": self.key, "USER": self.user, "KEY": self.key}
         login = {"ST_AUTH": self.cluster.auth_url, "ST_USER": NEW, "ST_KEY": KEY, "HOME": str(self.home)}
         return login | {f"OBJSTORE_SOURCE_{name}": value for name, value in keys.items()}
 

@@ -31,6 +31,7 @@ class KeyImport:
     """The work on one key. After run(), `counts` and `problems` have the result.
 
     is_waiting: A version refers to an object that the destination does not have yet.
+    has_given_up: All attempts have ended with a transient failure.
     """
 
     def __init__(self, pair: BucketPair, journal: ImportJournal, key: str, *, rechecks: bool) -> None:
@@ -41,6 +42,7 @@ class KeyImport:
         self.counts = ImportCounts()
         self.problems: list[ImportProblem] = []
         self.is_waiting = False
+        self.has_given_up = False
 
     def run(self, plan: KeyPlan, pause: Callable[[float], None]) -> None:
         """Executes the plan. After a transient failure, it lists the key in both stores and starts again.
@@ -58,6 +60,7 @@ class KeyImport:
                 self._fail("", _describe(error))
             if attempt < len(_PAUSES_S):
                 pause(_PAUSES_S[attempt])
+        self.has_given_up = True
 
     def _new_plan(self) -> KeyPlan:
         pair, key = self._pair, self._key

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import takewhile
 from queue import SimpleQueue
 from typing import Protocol
 
@@ -20,7 +21,9 @@ _FINAL_ROUNDS = 3
 """How often the final pass lists a bucket until it finds no change."""
 _DEPENDENCY_ROUNDS = 12
 """Manifests can be nested ten deep, and each round copies at least one level."""
-_FINISHED, _SOURCE_NAME = "finished", "source"
+_FAILURES_MAX = 16
+"""After this many keys in a row have used up their retries, a store is considered to be down."""
+_FINISHED, _HAS_FOREIGN, _SOURCE_NAME = "finished", "has foreign", "source"
 _STILL_CHANGING = "the source is still changing; stop its clients and repeat the final pass"
 
 
@@ -82,14 +85,17 @@ class ImportPass:
         is_finished = bool(self.journal.fact(pair.name, _FINISHED))
         try:
             self._check_source(pair)
+            reasons: list[str] = []
             if not is_finished:
                 reasons = pair.prepare(is_dry=self.is_dry)
                 if not self._objects(pair, counts, rechecks=self.rechecks or self.is_final, may_wait=may_wait):
                     return False
                 if not self.is_dry:
                     is_finished = self._finish(pair, counts, reasons)
-                for reason in dict.fromkeys(reasons):
-                    self._report(ImportProblem(pair.name, "", "", reason), counts)
+            elif self.is_final:
+                reasons = pair.finish(is_final=True, has_foreign=bool(self.journal.fact(pair.name, _HAS_FOREIGN)))
+            for reason in dict.fromkeys(reasons):
+                self._report(ImportProblem(pair.name, "", "", reason), counts)
         except Stopped:
             raise
         except ClientError as error:
@@ -109,10 +115,10 @@ class ImportPass:
         is_stable = self.is_final and self._settle(pair, counts)
         if self.is_final and not is_stable:
             reasons.append(_STILL_CHANGING)
-        not_copied = pair.finish(is_final=is_stable, has_foreign=counts.foreign_keys > 0)
-        reasons += not_copied
-        is_finished = is_stable and not counts.failed and not reasons
+        reasons += pair.finish(is_final=is_stable, has_foreign=counts.foreign_keys > 0)
+        is_finished = is_stable and not counts.failed
         if is_finished:
+            self.journal.set_fact(pair.name, _HAS_FOREIGN, "true" if counts.foreign_keys else "")
             self.journal.set_fact(pair.name, _FINISHED, "true")
         return is_finished
 
@@ -120,11 +126,10 @@ class ImportPass:
         """Repeats the comparison of the listings, and returns whether it has found no change."""
         for _ in range(_FINAL_ROUNDS):
             again = ImportCounts()
-            self._objects(pair, again, rechecks=False, may_wait=False, is_silent=counts.problems > 0)
-            if not counts.problems:
-                counts.failed, counts.problems = again.failed, again.problems
+            # Known problems recur in each round, and are not reported again.
+            self._objects(pair, again, rechecks=False, may_wait=False, is_silent=True)
             counts.add(ImportCounts(again.copied, again.copied_bytes, updated=again.updated, removed=again.removed))
-            if not again.changes:
+            if not again.changes and again.failed <= counts.failed:
                 return True
         return False
 
@@ -144,16 +149,20 @@ class ImportPass:
             return True
         journal.set_fact(pair.name, _SOURCE_NAME, pair.source_name)
         done: SimpleQueue[KeyImport] = SimpleQueue()
-        jobs = (self._job(pair, key, done, rechecks=rechecks) for key in journal.work())
-        is_waiting = False
+        is_waiting, failures = False, 0
+        keys = takewhile(lambda _: failures < _FAILURES_MAX, journal.work())
+        jobs = (self._job(pair, key, done, rechecks=rechecks) for key in keys)
         for _ in self.workers.run(jobs, partial(self.observer.copying, pair.name, progress)):
             while not done.empty():
                 work = done.get()
+                failures = failures + 1 if work.has_given_up or failures >= _FAILURES_MAX else 0
                 if work.is_waiting and may_wait:
                     is_waiting, work.problems, work.counts.failed = True, [], 0
                 counts.add(work.counts)
                 for problem in work.problems if not is_silent else ():
                     self._report(problem, counts)
+        if failures >= _FAILURES_MAX:
+            raise ClientError(f"{_FAILURES_MAX} keys in a row have failed, so the rest was skipped; check both stores")
         return not is_waiting
 
     def _counted(self, pair: BucketPair, versions: Iterable[ListedObject]) -> Iterator[ListedObject]:

@@ -34,7 +34,8 @@ from objstore.core.http.headers import is_true
 from objstore.core.version_names import NULL, is_deleted
 from objstore.http.status import HTTPStatus
 
-_AS_STORED = {"multipart-manifest": "get", "format": "raw", "symlink": "get"}
+_MANIFEST = {"multipart-manifest": "get", "format": "raw"}
+"""Only for a GET. Swift responds with 500 to a HEAD with these parameters."""
 _CHANGEABLE = frozenset({
     "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
     "x-delete-at", "x-object-manifest", "x-robots-tag",
@@ -130,8 +131,9 @@ class SwiftContainerPair:
             deleted = self._destination.session.request("DELETE", path, headers=headers, also=also, repeats=False)
             return deleted.headers.get(_VERSION_ID, "")
         if not self._is_versioned:
-            headers |= {"if-none-match": "*"} if write.replaces is None else self._unchanged(write.replaces)
-        with self._source.session.reading(path, query=self._source_query(version.id)) as response:
+            old = write.replaces
+            headers |= {"if-none-match": "*"} if old is None else {"if-match": old.content.etag}
+        with self._source.session.reading(path, query=self._source_query(version.id) | _MANIFEST) as response:
             found = response.headers
             attributes = _attributes(found)
             body, query, etag = self._body(version, response, headers)
@@ -189,7 +191,7 @@ class SwiftContainerPair:
     def remove(self, record: ImportRecord) -> None:
         path, session = f"/{self.name}/{record.key}", self._destination.session
         if not self._is_versioned:
-            session.request("DELETE", path, headers=self._unchanged(record))
+            session.request("DELETE", path, headers={"if-match": record.content.etag})
             return
         left = [each for each in self.destination_versions(record.key) if each.id != record.destination_id]
         if left and not left[0].is_marker and not left[0].is_latest and left[0].id != NULL:
@@ -198,18 +200,8 @@ class SwiftContainerPair:
         if record.destination_id != NULL or not left:
             session.request("DELETE", path, query={"version-id": record.destination_id}, also=(HTTPStatus.NOT_FOUND,))
 
-    def _unchanged(self, record: ImportRecord) -> dict[str, str]:
-        """Returns the condition that an unversioned object is still the import's own.
-
-        A condition refers to the stored bytes, whose ETag differs from the listed one for a manifest.
-        """
-        stored = self._destination.head(f"/{self.name}/{record.key}", {"multipart-manifest": "get", "symlink": "get"})
-        if stored is None or [each.etag for each in self.destination_versions(record.key)] != [record.content.etag]:
-            raise ClientError("another client has changed the object in the destination")
-        return {"if-match": stored.get("etag", "")}
-
     def _source_query(self, version_id: str) -> dict[str, str]:
-        return _AS_STORED | ({"version-id": version_id} if self._is_source_versioned else {})
+        return {"symlink": "get"} | ({"version-id": version_id} if self._is_source_versioned else {})
 
     def _settings(self, account: Account) -> Mapping[str, str]:
         found = account.head(f"/{self.name}")

@@ -64,7 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     mode("--final", action="store_true", help="recheck everything, copy the lifecycle rules, and end the import")
     add("--interval", type=partial(_number, 86_400), default=30, metavar="SECONDS", help="the pause of --follow (30)")
     add("--recheck", action="store_true", help="also compare tags, ACLs and locks, with a request for each version")
-    add("--parallel", type=partial(_number, 256), default=8, metavar="N", help="the number of parallel transfers (8)")
+    add("--parallel", type=partial(_number, 64), default=8, metavar="N", help="the number of parallel transfers (8)")
     add("--new-times", action="store_true", help="give the copies the current time instead of the source's")
     add("--state", type=Path, metavar="FILE", help="the import's state (default: in ~/.local/state/objstore)")
     add("--version-map", type=Path, metavar="FILE", help="write the old and the new id of each version to this file")

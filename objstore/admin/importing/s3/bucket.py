@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 
 from objstore.admin.buckets.s3_client import S3Client, S3Refused, response_document
 from objstore.admin.importing.journal import ImportJournal
@@ -60,7 +60,11 @@ class S3BucketSettings:
         self._source, self._destination = source, destination
         self._source_name, self._name = source_name, name
         self._ledger = SettingsLedger(journal, name)
-        self._owner = ""
+
+    @cached_property
+    def _owner(self) -> str:
+        acl = response_document(self._destination.request("GET", self._name, {"acl": ""}).body, "AccessControlPolicy")
+        return acl.findtext("Owner/ID") or ""
 
     def prepare(self, reasons: list[str], *, is_dry: bool) -> S3BucketFacts:
         """Creates the bucket if necessary. Adds the settings that cannot be copied to `reasons`."""
@@ -80,8 +84,6 @@ class S3BucketSettings:
                 raise NotImportable(_HAS_RULES.format(self._name))
         if is_dry:
             return S3BucketFacts(True, is_source_versioned, bool(state))
-        acl = response_document(self._destination.request("GET", self._name, {"acl": ""}).body, "AccessControlPolicy")
-        self._owner = acl.findtext("Owner/ID") or ""
         is_versioned = is_source_versioned or bool(state)
         if is_versioned and state != "Enabled":
             self._set_versioning("Enabled")

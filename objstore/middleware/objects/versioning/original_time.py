@@ -26,7 +26,7 @@ def version_time(
     plain: The timestamp of the current object, if that is not a version yet.
 
     The original time is used only if it makes the new version the newest one. A request that repeats the time of the
-    newest version gets 409, so that a retry stores no duplicate.
+    newest version gets 412, so that a retry stores no duplicate.
     """
     wanted = take_original_time(Request(environ), now)
     if not isinstance(wanted, Timestamp):
@@ -40,7 +40,7 @@ def version_time(
     found = parse_version_name(row["name"]) if row is not None else None
     newest = Timestamp.parse(found[1]) if found is not None else None
     if newest == wanted:
-        return page(HTTPStatus.CONFLICT, "The object already has a version with this time.")
+        return page(HTTPStatus.PRECONDITION_FAILED, "The object already has a version with this time.")
     if any(other is not None and other >= wanted for other in (newest, plain)):
         return now
     for ticks in range(wanted.ticks, min(wanted.ticks + _NAMES_TRIED, now.ticks)):
@@ -48,7 +48,7 @@ def version_time(
         stored = read_current(app, environ, wsgi_of(f"/{path.version}/{path.account}/{hidden}/{name}"), "HEAD")
         stored.discard()
         if stored.status != HTTPStatus.NOT_FOUND:
-            return page(HTTPStatus.CONFLICT if stored.is_success else HTTPStatus.SERVICE_UNAVAILABLE)
+            return page(HTTPStatus.PRECONDITION_FAILED if stored.is_success else HTTPStatus.SERVICE_UNAVAILABLE)
         if not timestamp_in(stored.headers, CHANGED).is_set():
             return Timestamp(ticks)
     return now

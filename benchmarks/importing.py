@@ -1,0 +1,64 @@
+"""Measures the CPU time and the memory of `objstore import` from MinIO.
+
+    python -m benchmarks.importing MINIO_PROGRAM [--objects 5000] [--bytes 4096] [--versioned]
+
+It runs the first pass, a pass without changes, and the final pass. The cluster has one node with one replica.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TextIO
+
+from benchmarks.cpu import by_role
+from tests.s3.minio import running_minio
+from tests.support.importing import KEY, VERSIONING, Importer, import_cluster, ok, put_setting, s3_client
+
+
+def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.importing", description=(__doc__ or "").split("\n")[0])
+    parser.add_argument("minio", metavar="MINIO_PROGRAM")
+    parser.add_argument("--objects", type=int, default=5000)
+    parser.add_argument("--bytes", type=int, default=4096)
+    parser.add_argument("--versioned", action="store_true")
+    arguments = parser.parse_args(argv)
+    with (
+        tempfile.TemporaryDirectory(prefix="import-") as folder,
+        running_minio(arguments.minio, Path(folder), ("root", KEY), "localhost") as address,
+        import_cluster(Path(folder) / "cluster") as cluster,
+    ):
+        old, body = s3_client(address, "root"), os.urandom(arguments.bytes)
+        ok(old.put("/measured"))
+        if arguments.versioned:
+            put_setting(old, "/measured?versioning", VERSIONING.format("Enabled"))
+        for number in range(arguments.objects):
+            ok(old.put(f"/measured/{number % 100}/{number}", body))
+        importer = Importer(cluster, "http://{}:{}".format(*address), Path(folder), "root")
+        for name, options in (("first", ()), ("unchanged", ()), ("final", ("--final",))):
+            before_s = sum(by_role(cluster.pids_by_role()).values())
+            command, environ = importer.command(*options), os.environ | importer.environ
+            with subprocess.Popen(command, env=environ, stdout=subprocess.DEVNULL) as process:
+                _, status, usage = os.wait4(process.pid, 0)
+            if status:
+                print(f"import: the {name} pass failed", file=stderr)
+                return 1
+            command_s, cluster_s = (
+                usage.ru_utime + usage.ru_stime,
+                sum(by_role(cluster.pids_by_role()).values()) - before_s,
+            )
+            print(
+                f"{name}: {arguments.objects / command_s:.0f} objects per CPU-second of the command ({command_s:.1f} s, "
+                f"{usage.ru_maxrss >> 10} MiB); the cluster used {cluster_s:.1f} CPU-seconds",
+                file=stdout,
+            )
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:], stdout=sys.stdout, stderr=sys.stderr))

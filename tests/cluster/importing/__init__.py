@@ -1,0 +1,1 @@
+"""`objstore import` and the original times of objects, against a real cluster."""

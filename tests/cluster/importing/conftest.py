@@ -1,0 +1,30 @@
+import itertools
+
+import pytest
+
+from tests.support.importing import NEW, OLD, import_cluster, s3_client
+
+_numbers = itertools.count()
+
+
+@pytest.fixture(scope="package")
+def cluster(tmp_path_factory):
+    cluster = import_cluster(tmp_path_factory.mktemp("import") / "cluster", nodes=3, replicas=3)
+    cluster.configure("filter:s3api", "max_bucket_listing", 50)
+    with cluster:
+        yield cluster
+
+
+@pytest.fixture
+def old(cluster):
+    return s3_client(cluster.address, OLD)
+
+
+@pytest.fixture
+def new(cluster):
+    return s3_client(cluster.address, NEW)
+
+
+@pytest.fixture
+def name():
+    return f"bucket-{next(_numbers)}"
