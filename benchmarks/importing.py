@@ -48,15 +48,11 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
             if status:
                 print(f"import: the {name} pass failed", file=stderr)
                 return 1
-            command_s, cluster_s = (
-                usage.ru_utime + usage.ru_stime,
-                sum(by_role(cluster.pids_by_role()).values()) - before_s,
-            )
-            print(
-                f"{name}: {arguments.objects / command_s:.0f} objects per CPU-second of the command ({command_s:.1f} s, "
-                f"{usage.ru_maxrss >> 10} MiB); the cluster used {cluster_s:.1f} CPU-seconds",
-                file=stdout,
-            )
+            command_s = usage.ru_utime + usage.ru_stime
+            cluster_s = sum(by_role(cluster.pids_by_role()).values()) - before_s
+            rate = f"{arguments.objects / command_s:.0f} objects per CPU-second"
+            used = f"command {command_s:.1f} s and {usage.ru_maxrss >> 10} MiB, cluster {cluster_s:.1f} s"
+            print(f"{name}: {rate} ({used})", file=stdout)
     return 0
 
 

@@ -22,12 +22,14 @@ from objstore.admin.importing.model import ImportRecord, ListedObject, ObjectCon
 SOURCE, DESTINATION = 0, 1
 _FORMAT = 1
 _PAGE_ROWS = 1000
+_TABLES = {"records", "facts", "listed", "work", "sqlite_sequence"}
 _SCHEMA = f"""
 PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = NORMAL;
 CREATE TABLE IF NOT EXISTS records (
-    number INTEGER PRIMARY KEY, bucket TEXT, key TEXT, source_id TEXT, identity TEXT, destination_id TEXT,
+    number INTEGER PRIMARY KEY AUTOINCREMENT,
+    bucket TEXT, key TEXT, source_id TEXT, identity TEXT, destination_id TEXT,
     etag TEXT, attributes TEXT, lost TEXT, is_complete INTEGER
 );
 CREATE INDEX IF NOT EXISTS records_by_key ON records (bucket, key);
@@ -62,7 +64,7 @@ class ImportJournal:
         try:
             version = connection.execute("PRAGMA user_version").fetchone()[0]
             tables = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
-            if version not in (0, _FORMAT) or tables - {"records", "facts", "listed", "work"}:
+            if version not in (0, _FORMAT) or tables - _TABLES:
                 raise sqlite3.DatabaseError("the file is not an import's state file of this release")
             connection.executescript(_SCHEMA)
         except sqlite3.Error:

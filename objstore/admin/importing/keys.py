@@ -77,7 +77,23 @@ class KeyImport:
         if plan.has_foreign and plan.missing:
             self._fail("", FOREIGN)
             return
-        surplus, settled = list(plan.surplus), set()
+        surplus, copied = list(plan.surplus), self.counts.copied
+        settled = self._copy_missing(plan, surplus)
+        for record in plan.void:
+            if not record.destination_id and self.counts.copied > copied:
+                self._journal.forget(record)
+        listed = {each.version.id for each in plan.versions}
+        for record in surplus:
+            with self._reporting(record.source_id):
+                is_gone = record.source_id not in listed and not self._pair.is_in_source(record)
+                if is_gone or record.source_id in settled:
+                    self._pair.remove(record)
+                    self._journal.forget(record)
+                    self.counts.removed += 1
+
+    def _copy_missing(self, plan: KeyPlan, surplus: list[ImportRecord]) -> set[str]:
+        """Copies and refreshes versions, and updates `surplus`. Returns the source's ids that now have a copy."""
+        settled = set()
         newest_ticks, has_written = plan.newest_ticks, False
         for version, copy, record in plan.versions:
             with self._reporting(version.id):
@@ -91,18 +107,7 @@ class KeyImport:
                 settled.add(version.id)
                 if record is not None:
                     self._refresh(version, record, is_due=self._rechecks and not has_written)
-        if has_written:
-            for record in plan.void:
-                if not record.destination_id:
-                    self._journal.forget(record)
-        listed = {each.version.id for each in plan.versions}
-        for record in surplus:
-            with self._reporting(record.source_id):
-                is_gone = record.source_id not in listed and not self._pair.is_in_source(record)
-                if is_gone or record.source_id in settled:
-                    self._pair.remove(record)
-                    self._journal.forget(record)
-                    self.counts.removed += 1
+        return settled
 
     def _copy(self, version: ListedObject, time: Timestamp, surplus: list[ImportRecord]) -> ImportRecord:
         """Copies a version. If that replaces an unversioned object, its record is removed from `surplus`."""
