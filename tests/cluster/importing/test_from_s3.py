@@ -32,7 +32,7 @@ def run(cluster, old, name, tmp_path):
 
 
 @contextmanager
-def faulty_source(address, damage):
+def faulty_source(address, damage, hidden=""):
     """Yields the URL of a proxy for the source, which passes the body of each GET through damage(target, body)."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -43,7 +43,8 @@ def faulty_source(address, damage):
                 body = response.read()
             self.send_response_only(response.status)
             for header in response.getheaders():
-                self.send_header(*header)
+                if header[0].lower() != hidden:
+                    self.send_header(*header)
             self.send_header("Connection", "close")
             self.end_headers()
             self.wfile.write(body and damage(self.path, body))
@@ -167,3 +168,24 @@ def test_an_object_with_a_customer_key_is_reported(old, new, name, run):
     ok(old.put(f"/{name}/key", b"1", {prefix + name: value for name, value in key.items()}))
     (reason,) = run(code=3)["reasons"]
     assert reason.startswith("key: the source refused to read")
+
+
+def test_websites_redirects_and_storage_classes_are_kept(old, new, name, run):
+    website = "<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>"
+    headers = {"x-amz-storage-class": "STANDARD_IA", "x-amz-website-redirect-location": "/other"}
+    put_setting(old, f"/{name}?website", website)
+    ok(old.put(f"/{name}/single", b"1", headers))
+    put_parts(old, f"/{name}/parts", [b"1"], headers)
+    assert run() == {"copied": 2}
+    assert new.get(f"/{name}-copy?website").texts("IndexDocument/Suffix") == ["index.html"]
+    for key in ("single", "parts"):
+        assert headers.items() <= new.head(f"/{name}-copy/{key}").headers.items()
+
+
+def test_a_source_without_part_numbers_is_copied_by_ranges(cluster, old, new, name, run):
+    body = os.urandom(5 * MIB + 3)
+    put_parts(old, f"/{name}/parts", [body[:-3], body[-3:]])
+    with faulty_source(cluster.address, lambda _, body: body, hidden="x-amz-mp-parts-count") as url:
+        assert run(source=url) == {"copied": 1}
+    assert new.get(f"/{name}-copy/parts").body == body
+    assert run() == {"unchanged": 1}
