@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TextIO
@@ -44,6 +46,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
             before_s = sum(by_role(cluster.pids_by_role()).values())
             command, environ = importer.command(*options), os.environ | importer.environ
             with subprocess.Popen(command, env=environ, stdout=subprocess.DEVNULL) as process:
+                memory_kib = _peak_memory_kib(process.pid)
                 _, status, usage = os.wait4(process.pid, 0)
             if status:
                 print(f"import: the {name} pass failed", file=stderr)
@@ -51,9 +54,18 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
             command_s = usage.ru_utime + usage.ru_stime
             cluster_s = sum(by_role(cluster.pids_by_role()).values()) - before_s
             rate = f"{arguments.objects / command_s:.0f} objects per CPU-second"
-            used = f"command {command_s:.1f} s and {usage.ru_maxrss >> 10} MiB, cluster {cluster_s:.1f} s"
+            used = f"command {command_s:.1f} s and {memory_kib >> 10} MiB, cluster {cluster_s:.1f} s"
             print(f"{name}: {rate} ({used})", file=stdout)
     return 0
+
+
+def _peak_memory_kib(pid: int) -> int:
+    """Waits until a child has exited. Its ru_maxrss would include the memory that it had before exec."""
+    peak_kib = 0
+    while found := re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text()):
+        peak_kib = int(found[1])
+        time.sleep(0.05)
+    return peak_kib
 
 
 if __name__ == "__main__":

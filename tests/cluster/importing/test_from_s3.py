@@ -2,6 +2,7 @@
 
 import http.client
 import os
+import subprocess
 import threading
 from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -189,3 +190,16 @@ def test_a_source_without_part_numbers_is_copied_by_ranges(cluster, old, new, na
         assert run(source=url) == {"copied": 1}
     assert new.get(f"/{name}-copy/parts").body == body
     assert run() == {"unchanged": 1}
+
+
+def test_a_terminal_shows_a_progress_display(cluster, old, name, tmp_path):
+    ok(old.put(f"/{name}"))
+    ok(old.put(f"/{name}/key", b"12345"))
+    importer = Importer(cluster, cluster.endpoint, tmp_path)
+    leader, follower = os.openpty()
+    with open(leader, "rb", 0) as screen, open(follower, "wb", 0) as terminal:
+        command = importer.command(f"{name}={name}-copy")
+        done = subprocess.run(command, env=os.environ | importer.environ, stdout=subprocess.PIPE, stderr=terminal)
+        assert done.returncode == 0 and b"1 copied (5 B" in done.stdout
+        terminal.write(b"end")
+        assert b"/1 files" in screen.read(4096)
