@@ -214,3 +214,61 @@ def test_wrong_credentials_and_missing_buckets_are_named(run):
     assert run("missing", code=3)["reasons"] == [": The specified bucket does not exist (NoSuchBucket)"]
     run.user = "stranger"
     assert run.text() == (1, "", f"objstore: cannot read from {run.source}: the source does not know the access key\n")
+
+
+LOCK = (
+    "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>COMPLIANCE"
+    "</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
+)
+RETENTION = "<Retention><Mode>{}</Mode><RetainUntilDate>{}-01-01T00:00:00Z</RetainUntilDate></Retention>"
+HOLD = "<LegalHold><Status>{}</Status></LegalHold>"
+
+
+def lock_of(client, target):
+    headers = ok(client.head(target)).headers
+    mode, until, hold = (
+        headers.get(f"x-amz-object-lock-{name}", "") for name in ("mode", "retain-until-date", "legal-hold")
+    )
+    return mode, until[:19], hold == "ON"
+
+
+def test_locks_are_copied_and_followed_and_the_default_retention_comes_last(old, new, run):
+    ok(old.put("/locked", headers={"x-amz-bucket-object-lock-enabled": "true"}))
+    keys = ("free", "extended", "shortened", "held", "released", "deleted")
+    ids = {key: ok(old.put(f"/locked/{key}", b"1")).headers["x-amz-version-id"] for key in keys}
+    put_parts(old, "/locked/parts", [os.urandom(5 * MIB), b"end"])
+    for key in ("extended", "parts"):
+        put_setting(old, f"/locked/{key}?retention", RETENTION.format("COMPLIANCE", 2090))
+    for key in ("shortened", "deleted"):
+        put_setting(old, f"/locked/{key}?retention", RETENTION.format("GOVERNANCE", 2090))
+    for key in ("released", "deleted"):
+        put_setting(old, f"/locked/{key}?legal-hold", HOLD.format("ON"))
+    put_setting(old, "/locked?object-lock", LOCK)
+    next_second()
+
+    def assert_equal():
+        assert history(new, "locked") == history(old, "locked")
+        for key in old.keys("/locked"):
+            assert lock_of(new, f"/locked/{key}") == lock_of(old, f"/locked/{key}"), key
+
+    assert run("locked") == {"copied": 7}
+    assert_equal()
+    assert b"DefaultRetention" not in ok(new.get("/locked?object-lock")).body
+    copy = new.head("/locked/parts").headers["x-amz-version-id"]
+    assert new.delete(f"/locked/parts?versionId={copy}").status == 403
+
+    bypass = {"x-amz-bypass-governance-retention": "true"}
+    put_setting(old, "/locked/extended?retention", RETENTION.format("COMPLIANCE", 2091))
+    put_setting(old, "/locked/shortened?retention", RETENTION.format("GOVERNANCE", 2080), bypass)
+    for key, status in (("held", "ON"), ("released", "OFF"), ("deleted", "OFF")):
+        put_setting(old, f"/locked/{key}?legal-hold", HOLD.format(status))
+    ok(old.delete(f"/locked/deleted?versionId={ids['deleted']}", bypass))
+    assert run("locked", "--final") == {"updated": 4, "removed": 1, "unchanged": 6}
+    assert_equal()
+
+    # An original time neither shortens the default retention nor replaces a locked version.
+    ok(new.put("/locked/later", b"1", {"x-amz-objstore-modified": "1500000000"}))
+    assert lock_of(new, "/locked/later")[1] > time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime())
+    assert new.put("/locked/later", b"2", {"x-amz-objstore-modified": "1500000000"}).status == 412
+    ok(new.put("/locked/later", b"3", {"x-amz-objstore-modified": "1400000000"}))
+    assert new.get("/locked/later?versionId=1500000000.00000").body == b"1"

@@ -74,9 +74,10 @@ def ok(answer):
     return answer
 
 
-def put_setting(client, target, body):
+def put_setting(client, target, body, headers=()):
     body = body if isinstance(body, bytes) else body.encode()
-    return ok(client.put(target, body, {"content-md5": base64.b64encode(hashlib.md5(body).digest()).decode()}))
+    md5 = base64.b64encode(hashlib.md5(body).digest()).decode()
+    return ok(client.put(target, body, {"content-md5": md5, **dict(headers)}))
 
 
 def put_parts(client, target, parts, headers=None):
