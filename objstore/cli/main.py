@@ -37,6 +37,7 @@ COMMANDS = {
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
     "traffic": "show or change the authentication and encryption of the traffic between servers",
+    "events": "add, list, test and remove the targets of bucket notifications",
     "config": "check every configuration file of a cluster, or locate the samples",
     "service": "write a systemd unit that runs the node",
     "bucket": "create, list and remove buckets; set their quota, versioning and public access",
@@ -56,7 +57,10 @@ _OBJECT_COMMANDS = frozenset(
 )
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
-_SUBCOMMANDS = {"bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket"}
+_SUBCOMMANDS = {
+    "bucket events": "show, set and remove the notification rules of a bucket",
+    "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
+}
 """Actions of a command that have options of their own. Their modules are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})
 """Commands in which -h has another meaning. They offer only --help."""

@@ -42,6 +42,7 @@ from objstore.http.wsgi.environ import (
     WSGIApp,
     client_path_of,
 )
+from objstore.http.wsgi.events import EVENTS
 from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
@@ -50,6 +51,7 @@ from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.filter_services.bucket_names import ClaimedNames
 from objstore.proxy.filter_services.deferred_deletions import DeferredDeletions
+from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.filter_services.small_objects import Collector, can_bypass_filters
 from objstore.proxy.handlers import cors, discovery
 from objstore.proxy.handlers.access_report import AccessReports
@@ -157,6 +159,7 @@ class ProxyApp:
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
         collector = self._collector if self._collects else None
         readiness = ClusterReadiness(self._services)
+        events = EventQueues(self._services, self)
         for_accounts = ContainerCorsRules.of(self._cors, {})
         is_strong = all(each.is_strong for each in (self._settings, *self._services.policy_settings.values()))
 
@@ -165,6 +168,7 @@ class ProxyApp:
             environ[DELETIONS] = deletions
             environ[BUCKET_NAMES] = names
             environ[READINESS] = readiness
+            environ[EVENTS] = events
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector
             if "HTTP_ORIGIN" in environ:

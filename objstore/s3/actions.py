@@ -26,6 +26,7 @@ _BUCKET_ACTIONS = {
         "intelligent-tiering": "GetIntelligentTieringConfiguration", "inventory": "GetInventoryConfiguration",
         "lifecycle": "GetLifecycleConfiguration", "location": "GetBucketLocation", "logging": "GetBucketLogging",
         "metrics": "GetMetricsConfiguration", "notification": "GetBucketNotification",
+        "notification-targets": "GetBucketNotification",
         "object-lock": "GetBucketObjectLockConfiguration", "ownershipControls": "GetBucketOwnershipControls",
         "policy": "GetBucketPolicy", "policyStatus": "GetBucketPolicyStatus",
         "publicAccessBlock": "GetBucketPublicAccessBlock", "replication": "GetReplicationConfiguration",
@@ -39,6 +40,7 @@ _BUCKET_ACTIONS = {
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
+        "notification": "PutBucketNotification",
         "versioning": "PutBucketVersioning",
     },
     "DELETE": {

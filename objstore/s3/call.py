@@ -28,6 +28,7 @@ from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, InfoService, WSGIApp
+from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call_with_errors, child_environ
 from objstore.s3.actions import s3_request
@@ -350,7 +351,7 @@ def _message_of(cause: DomainError | None) -> str:
         return quota_message(
             replace(each, name="bucket's quota") if each.name == CONTAINER_QUOTA else each for each in cause.breaches
         )
-    if isinstance(cause, RemovalRefused):
+    if isinstance(cause, RemovalRefused | EventQueueError):
         return str(cause)
     if isinstance(cause, BadRequest):
         reason = cause.reason.encode("utf-8", "replace")  # It may quote a value that is long or is not UTF-8.

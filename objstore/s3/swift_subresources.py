@@ -31,6 +31,7 @@ SETTINGS = frozenset(
     {
         "cors", "encryption", "legal-hold", "lifecycle", "notification", "object-lock", "ownershipControls", "policy",
         "policyStatus", "publicAccessBlock", "replication", "retention", "tagging", "versioning", "website",
+        "notification-targets",
     }
 )  # fmt: skip
 """The available subresources. The others transfer data or need the identity of a signer."""

@@ -237,7 +237,11 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     verdict = (
         health_lines(ClusterHealth(found["verdict"]), problems) if is_verbose else diagnosis_lines(found, problems)
     )
-    return [*verdict, *inventory_lines(found), *_consistency_lines(found)]
+    events = [
+        f"Events:   {each['backlog']} queued for {each['target']}" + (", which is failing" if each["error"] else "")
+        for each in found.get("event_targets", ())
+    ]
+    return [*verdict, *inventory_lines(found), *events, *_consistency_lines(found)]
 
 
 def reasons_of(found: Mapping[str, Any]) -> list[HealthProblem]:

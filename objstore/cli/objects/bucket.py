@@ -32,6 +32,7 @@ example:
   objstore bucket set photos --encryption          encrypt new objects at rest
   objstore bucket show photos
   objstore bucket list
+  objstore bucket events --help                    rules that send events to webhooks and message brokers
   objstore bucket lifecycle --help                 rules that remove old objects, versions and uploads
   objstore bucket remove photos                    remove an empty bucket; --force deletes its contents first
 

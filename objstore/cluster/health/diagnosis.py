@@ -25,6 +25,7 @@ STEPS = {
     "full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
     "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
+    "events": "Check that the target is running and reachable: objstore events list {directory}",
     "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",
     "overdue": "Check {directory}/log/daemons-{node}.log to see what delays the pass.",
     "handoffs": "Wait for replication. If the number does not fall, check for an unresponsive node.",

@@ -6,16 +6,19 @@ It combines the reports of the supervisor, the daemons and the drives with the r
 from __future__ import annotations
 
 import time
-from dataclasses import asdict, dataclass
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, request_impact
+from objstore.cluster.health.event_targets import event_problem
 from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, health_problems, overall_health
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency
 from objstore.daemon import recon
+from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.runtime.process import control
 
 
@@ -26,12 +29,14 @@ class Status:
     supervisor: The supervisor's response to "status", with a row for each process.
     daemons: A row for each daemon of each node.
     reasons: The health problems, the most severe first.
+    events: The backlogs of the event targets to which this machine delivers, each with its node.
     """
 
     supervisor: control.Message
     daemons: list[dict[str, Any]]
     facts: ClusterSnapshot
     reasons: list[HealthProblem]
+    events: list[tuple[str, EventBacklog]] = field(default_factory=list)
 
     @property
     def verdict(self) -> ClusterHealth:
@@ -79,6 +84,7 @@ class Status:
             "causes": cause_indexes(self.reasons),
             "requests": asdict(self.impact),
             "totals": self.totals,
+            "event_targets": [{**queue._asdict(), "node": node} for node, queue in self.events],
         }
 
 
@@ -89,7 +95,20 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
     """
     daemons = daemon_rows(directory)
     facts = gather(directory, supervisor["processes"], daemons)
-    return Status(supervisor, daemons, facts, health_problems(facts, time.time()))
+    now_s = time.time()
+    events = _event_backlogs(directory, now_s)
+    late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s)) is not None]
+    return Status(supervisor, daemons, facts, [*health_problems(facts, now_s), *late], events)
+
+
+def _event_backlogs(directory: ClusterDirectory, now_s: float) -> list[tuple[str, EventBacklog]]:
+    """Returns the latest report about each target. A node that was stopped leaves an older one behind."""
+    found = []
+    for node, path in recon_directories(directory).items():
+        with suppress(OSError):
+            found += [(node, each) for each in event_backlogs(recon.read(recon.recon_file(path, "container")), now_s)]
+    found.sort(key=lambda pair: (pair[1].target, pair[1].reported_s))
+    return list({queue.target: (node, queue) for node, queue in found}.values())
 
 
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:

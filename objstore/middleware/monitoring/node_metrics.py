@@ -21,6 +21,7 @@ from cryptography import x509
 
 from objstore import __version__
 from objstore.daemon import recon
+from objstore.daemon.event_backlogs import event_backlogs
 from objstore.daemon.settings import kind_of
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
@@ -90,10 +91,19 @@ LAST_SEEN = MetricDefinition(
     "objstore_node_seen_timestamp_seconds", "gauge",
     "Time of the last check of drives, daemons and rings. It stops while a drive is unresponsive.",
 )  # fmt: skip
+EVENT_METRICS = tuple(
+    MetricDefinition(f"objstore_event_{name}", "gauge", text, ("target",))
+    for name, text in (
+        ("backlog", "Number of undelivered events. Only the node that delivers to a target reports it."),
+        ("backlog_limit", "Number of undelivered events at which a target's backlog is full."),
+        ("backlog_age_seconds", "Age of a target's oldest undelivered event, or 0 if there is none."),
+        ("target_failing", "1 if the last delivery to a target failed, and otherwise 0."),
+    )
+)
 COMMON_METRICS = (LAST_SEEN, BUILD, RING, CERTIFICATE)
 STORAGE_METRICS = (
     DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS, QUARANTINED, PENDINGS, OLDEST_PENDING, REPLICATED,
-    PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE,
+    PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE, *EVENT_METRICS,
 )  # fmt: skip
 DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
@@ -180,7 +190,18 @@ def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
         yield _one(PENDINGS, known.get("async_pending"))
         stats = known.get("object_updater_stats")
         yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
+    if storage.kind == "container":
+        yield from _event_families(known)
     yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
+
+
+def _event_families(known: Mapping[str, Any]) -> list[MetricFamily]:
+    families, now_s = [MetricFamily(each) for each in EVENT_METRICS], time.time()
+    for queue in event_backlogs(known, now_s):
+        age_s = 0.0 if queue.oldest_s is None else max(queue.reported_s - queue.oldest_s, 0.0)
+        for family, value in zip(families, (queue.backlog, queue.limit, age_s, bool(queue.error)), strict=True):
+            family.add(value, queue.target)
+    return families
 
 
 def _drive_families(drives: ReconDrives, audit: Mapping[str, Any]) -> Iterator[MetricFamily]:

@@ -144,7 +144,9 @@ class ObjectWrites:
         timestamp, write = written
         if not self._changes.is_listed(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        return write_response(write)
+        response = write_response(write)
+        response.headers.setdefault(CHANGED, timestamp.internal)
+        return response
 
     def _remove(self, change: ObjectChange, attempt: WriteAttempt) -> ReplicatedWrite:
         plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY], method="DELETE")

@@ -24,7 +24,6 @@ _DOCUMENTS: dict[str, tuple[str, Content]] = {
     "abac": ("AbacStatus", [("Status", "Disabled")]),
     "accelerate": ("AccelerateConfiguration", ""),
     "logging": ("BucketLoggingStatus", ""),
-    "notification": ("NotificationConfiguration", ""),
     "requestPayment": ("RequestPaymentConfiguration", [("Payer", "BucketOwner")]),
 }
 """The root element and the content of each document."""

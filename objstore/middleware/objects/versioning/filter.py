@@ -10,6 +10,7 @@ so that editing a configuration file cannot remove the protection that versions 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 
 from objstore.authz.check import denial
 from objstore.authz.request_parser import keep_operation
@@ -17,6 +18,7 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import reads
 from objstore.core.errors import BadRequest
+from objstore.core.events.rules import NOTIFICATIONS
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.core.names import ClientPath, is_reserved
@@ -31,6 +33,7 @@ from objstore.http.wsgi.subrequest import call
 from objstore.middleware.objects.versioning.archive import with_guard
 from objstore.middleware.objects.versioning.containers import ContainerVersions, has_versioning_headers
 from objstore.middleware.objects.versioning.legacy import LegacyVersions, location_of
+from objstore.middleware.objects.versioning.notifications import with_event
 from objstore.middleware.objects.versioning.objects import ObjectVersions, requested_id
 from objstore.middleware.objects.versioning.s3_objects import S3ObjectVersions
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
@@ -44,7 +47,7 @@ class VersionedWrites:
         self, app: WSGIApp, settings: VersionedWritesSettings, limits: Limits, clock: Clock | None = None
     ) -> None:
         self._app = app
-        clock = clock or SystemClock()
+        self._clock = clock = clock or SystemClock()
         self._objects = ObjectVersions(app, clock)
         self._s3_objects = S3ObjectVersions(app, self._objects)
         self._containers = ContainerVersions(app, settings, limits)
@@ -57,8 +60,18 @@ class VersionedWrites:
             if path.obj is None:
                 return self._container(environ, start_response, path, method)
             if method in _OBJECT_METHODS:
-                return self._object(environ, start_response, path, self._info(environ, path), method)
+                info = self._info(environ, path)
+                if NOTIFICATIONS in info.sysmeta and method in ("PUT", "DELETE"):
+                    return with_event(
+                        partial(self._notified, path, info), environ, start_response, path, info, self._clock
+                    )
+                return self._object(environ, start_response, path, info, method)
         return self._app(environ, start_response)
+
+    def _notified(
+        self, path: ClientPath, info: ContainerInfo, environ: Environ, start_response: StartResponse
+    ) -> Iterable[bytes]:
+        return self._object(environ, start_response, path, info, environ["REQUEST_METHOD"])
 
     def _info(self, environ: Environ, path: ClientPath) -> ContainerInfo:
         assert path.account is not None and path.container is not None

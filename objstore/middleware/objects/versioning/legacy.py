@@ -100,7 +100,8 @@ class LegacyVersions:
             self._prepare_upload(environ, path, location)
         except _Refused as refused:
             return refused.response(environ, start_response)
-        environ[keys.BEFORE_COMMIT] = keep
+        others = environ.get(keys.BEFORE_COMMIT)
+        environ[keys.BEFORE_COMMIT] = keep if others is None else lambda: others() or keep()
         return self._app(environ, start_response)
 
     def delete(

@@ -23,6 +23,7 @@ from typing import Any, Protocol
 from objstore.authz.removal import REMOVAL_HEADER, is_guarded
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
+from objstore.core.events.rules import NOTIFICATIONS
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.node_share import TAKEOVER_S, NodeShares, belongs_to_process
 from objstore.daemon.pace import Pacer
@@ -30,6 +31,7 @@ from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassSco
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
 from objstore.object.passes.expire.batch import BatchExpirer
+from objstore.object.passes.expire.events import ExpiryEvents
 from objstore.object.passes.expire.plan import (
     ExpiryResult,
     is_expirer_tombstone,
@@ -95,12 +97,15 @@ class ObjectExpirer:
         clock: Clock,
         together: BatchExpiry | None = None,
         lead_s: Callable[[], float] = lambda: 0.0,
+        publish: Callable[[ExpiryTask], bool] = lambda task: True,
     ) -> None:
         """Creates the expirer. Raises ValueError for an invalid delay_reaping_* setting.
 
         together: The batch expirer, or None to send every request through the proxy.
         lead_s: Returns how far this node's clock is ahead of the others. It is called once per pass.
+        publish: Queues the event of a deleted object, and returns False if that must be tried again.
         """
+        self._publish = publish
         self._settings = settings
         self._client = client
         self._queue = queue
@@ -251,6 +256,7 @@ class ObjectExpirer:
         """Returns the container's policy, or None if it is unknown or the container may be sharded or guarded.
 
         The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py).
+        Those of a container with notification rules are deleted singly too, because each may have an event.
 
         The result is cached for the pass. If an object is not found in that policy, it and its entry remain for the
         next pass.
@@ -259,7 +265,8 @@ class ObjectExpirer:
             response = self._client.request("HEAD", f"/v1/{names[0]}/{names[1]}")
             response.discard()
             policy = unsharded_policy(response.status, response.headers)
-            is_batched = policy is not None and not is_guarded(*names, decode(response.status, response.headers))
+            info = decode(response.status, response.headers)
+            is_batched = policy is not None and not is_guarded(*names, info) and NOTIFICATIONS not in info.sysmeta
             self._policies[names] = policy if is_batched else None
         return self._policies[names]
 
@@ -282,16 +289,19 @@ class ObjectExpirer:
             and is_expirer_tombstone(task, response.headers)
         ):
             # The earlier deletion may have been interrupted before the container update. The same DELETE sends it
-            # again.
-            return ExpiryResult.DONE if self._delete(task) is not ExpiryResult.FAILED else ExpiryResult.FAILED
+            # again. The event may be missing too.
+            is_done = self._delete(task, publishes=False) is not ExpiryResult.FAILED and self._publish(task)
+            return ExpiryResult.DONE if is_done else ExpiryResult.FAILED
         return result
 
-    def _delete(self, task: ExpiryTask) -> ExpiryResult:
+    def _delete(self, task: ExpiryTask, *, publishes: bool = True) -> ExpiryResult:
         headers = expiration(task.at, is_unconditional=task.is_unconditional)
         response = self._client.request("DELETE", task.path, headers=headers)
         response.discard()
         if REMOVAL_HEADER in response.headers:
             return ExpiryResult.PROTECTED
+        if publishes and response.is_success and not self._publish(task):
+            return ExpiryResult.FAILED
         return result_of_delete(response.status, self._age_s(task), self._settings.reclaim_age)
 
     def _age_s(self, task: ExpiryTask) -> float:
@@ -329,7 +339,8 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
 
     shares = NodeShares(lambda: objects.current, surroundings.address, surroundings.clock.monotonic)
     try:
-        return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s)
+        events = ExpiryEvents(client, clock)
+        return ObjectExpirer(settings, client, queue, shares.rank, clock, together, lead_s, events.publish)
     except ValueError as error:
         place = str(cluster.swift_dir)
         raise ConfigError([ConfigProblem(place, surroundings.name, DELAY_PREFIX, "", "", str(error))]) from None

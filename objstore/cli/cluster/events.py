@@ -1,0 +1,215 @@
+"""objstore events ACTION DIR [NAME [URL]]: adds, lists, tests and removes the targets of bucket notifications."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import ssl
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from objstore.admin.event_targets import EventTargets
+from objstore.cli.cluster.arguments import add_directory, directory_of, existing_directory
+from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
+from objstore.cluster.health.rules import duration
+from objstore.container.passes.notify.addresses import TargetAddress
+from objstore.container.passes.notify.daemon import TAKEOVER_S
+from objstore.container.passes.notify.senders.table import sender_for
+from objstore.core.events.targets import BACKLOG_LIMIT, DROP, KINDS, REFUSE, EventTarget, is_target_name
+from objstore.core.text_files import TextEncodingError, decoded
+from objstore.http.wsgi.events import EventQueueError
+from objstore.ring.formats.ring_file import RingFileError
+from objstore.runtime import green
+from objstore.wire.event_queue import DeliveryReport
+
+EXAMPLE = """\
+example:
+  objstore events add ~/cluster indexer https://indexer.example.com/s3 --secret-file token.txt
+  objstore events add ~/cluster audit kafka://kafka1:9092,kafka2:9092/s3-events
+  objstore events add ~/cluster jobs 'amqp://ann@rabbit/?routing_key=jobs' --secret-file -
+  objstore events add ~/cluster feed 'redis://redis:6379/0?stream=s3-events'
+  objstore events test ~/cluster indexer      send a test message from this machine
+  objstore events list ~/cluster              the ARNs, backlogs and failures of all targets
+  objstore events remove ~/cluster indexer
+
+The cluster must be running. DIR can also be a directory with swift.conf and the rings, such as /etc/swift.
+The owners of buckets choose their events with: objstore bucket events
+Exit codes: 0 success; 1 failure.
+"""
+_FILE_BYTES_MAX = 64 << 10
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    actions = parser.add_subparsers(dest="action", required=True, metavar="ACTION")
+    parsers = {name: actions.add_parser(name, help=text, description=text) for name, (text, _) in _ACTIONS.items()}
+    for name, each in parsers.items():
+        add_directory(each)
+        if name != "list":
+            each.add_argument("name", type=_name, metavar="NAME", help="the target's name, which is part of its ARN")
+    add = parsers["add"].add_argument
+    add("url", nargs="?", metavar="URL", help="http[s]://, kafka[s]://, amqp[s]:// or redis[s]://, without a password")
+    add("--url-file", metavar="FILE", help="read the URL from this file, if it is a secret itself; - is standard input")
+    add("--secret-file", metavar="FILE", help="the webhook's token or the broker's password; - is standard input")
+    add("--ca-file", metavar="FILE", help="trust the certificates in this PEM file instead of the system's")
+    add("--account", action="append", default=[], help="allow only this account, such as AUTH_test (may be repeated)")
+    add("--backlog-limit", type=_limit, default=BACKLOG_LIMIT, metavar="N", help="in events (default: %(default)s)")
+    add(
+        "--when-full",
+        choices=(REFUSE, DROP),
+        default=REFUSE,
+        help="refuse the writes that would add an event (default), or drop the oldest events",
+    )
+    add("--replace", action="store_true", help="replace all settings of an existing target, and keep its backlog")
+    parsers["list"].add_argument("--json", action="store_true", help="print the result as JSON")
+    parsers["remove"].add_argument("--discard", action="store_true", help="also if undelivered events are lost")
+
+
+def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    root = directory_of(arguments).root
+    swift_dir = root if (root / "swift.conf").exists() else existing_directory(arguments).etc
+    green.patch_sockets()
+    try:
+        return _ACTIONS[arguments.action][1](EventTargets(swift_dir), arguments, terminal)
+    except RingFileError as error:
+        raise CommandError(str(error)) from None
+    except EventQueueError as error:
+        raise CommandError(f"{error} Check that the cluster is running.", code=FAILED) from None
+    except ValueError as error:
+        raise CommandError(str(error), code=FAILED) from None
+
+
+def _name(text: str) -> str:
+    if not is_target_name(text) or text in KINDS:
+        raise argparse.ArgumentTypeError(
+            f"{text[:80]!r}: expected at most 64 letters, digits, _ and -, other than {', '.join(KINDS)}"
+        )
+    return text
+
+
+def _limit(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) < 13 and int(text) > 0):
+        raise argparse.ArgumentTypeError(f"{text[:80]!r}: expected a positive number of events")
+    return int(text)
+
+
+def _add(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    address = _address(arguments, terminal)
+    for account in arguments.account:
+        if "_" not in account or ":" in account:
+            raise CommandError(f"--account {account!r}: expected the name in the storage URL, as AUTH_test", code=USAGE)
+    if arguments.name in targets.registry().live and not arguments.replace:
+        raise CommandError(f"the target {arguments.name} already exists; to change it, add --replace", code=FAILED)
+    sender_for(address, 1.0).close()  # This fails if the client library is missing.
+    limits = arguments.backlog_limit, arguments.when_full
+    target = EventTarget(arguments.name, address.kind, "", *limits, tuple(arguments.account))
+    targets.put(target, address)
+    terminal.say(target.arn)
+    return OK
+
+
+def _address(arguments: argparse.Namespace, terminal: Terminal) -> TargetAddress:
+    if (arguments.url is None) == (arguments.url_file is None):
+        raise CommandError("add needs either a URL or --url-file", code=USAGE)
+    url, secret, authorities = (
+        _read(name, terminal) for name in (arguments.url_file, arguments.secret_file, arguments.ca_file)
+    )
+    address = TargetAddress(url or arguments.url.strip(), secret, authorities)
+    try:
+        address.check()
+        if authorities:
+            ssl.create_default_context(cadata=authorities)
+    except (ssl.SSLError, TypeError):
+        raise CommandError(f"{arguments.ca_file}: expected certificates in PEM format", code=USAGE) from None
+    except ValueError as error:
+        raise CommandError(str(error), code=USAGE) from None
+    return address
+
+
+def _read(name: str | None, terminal: Terminal) -> str:
+    """Returns the text of a file or of standard input without surrounding white space, or "" if `name` is None."""
+    if name is None:
+        return ""
+    try:
+        if name == "-":
+            text = decode_input(lambda: (terminal.stdin or sys.stdin).read(_FILE_BYTES_MAX + 1))
+        else:
+            with Path(name).expanduser().open("rb") as file:
+                text = decoded(file.read(_FILE_BYTES_MAX + 1))
+    except OSError as error:
+        raise CommandError(f"{name}: {error.strerror}", code=USAGE) from None
+    except TextEncodingError as error:
+        raise CommandError(f"{name}: {error}", code=USAGE) from None
+    if not text.strip() or len(text) > _FILE_BYTES_MAX:
+        raise CommandError(f"{name}: expected between 1 and {_FILE_BYTES_MAX} bytes of text", code=USAGE)
+    return text.strip()
+
+
+def _list(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    registry = targets.registry()
+    rows = [_row(targets, target, registry.reports.get(name)) for name, target in registry.live.items()]
+    if arguments.json:
+        terminal.say(json.dumps(rows))
+        return OK
+    if not rows:
+        terminal.say("there are no targets; add one with: objstore events add")
+    for row in rows:
+        waited = "" if row["oldest"] is None else f", the oldest for {duration(time.time() - row['oldest'])}"
+        terminal.say(row["arn"])
+        terminal.say(f"  address   {row['address']}")
+        terminal.say(f"  accounts  {', '.join(row['accounts']) or 'all'}")
+        terminal.say(f"  backlog   {row['backlog']} of {row['backlog_limit']}{waited}; when full: {row['when_full']}")
+        if row["node"] is None:
+            terminal.say("  delivery  no container-notifier daemon has reported recently")
+        else:
+            terminal.say(f"  delivery  by {row['node']}" + (f", failing: {row['error']}" if row["error"] else ""))
+    return OK
+
+
+def _row(targets: EventTargets, target: EventTarget, report: DeliveryReport | None) -> dict[str, Any]:
+    backlog, oldest_s = targets.backlog(target.name)
+    recent = report if report is not None and time.time() - report.at_s < 2 * TAKEOVER_S else None
+    return {
+        "name": target.name,
+        "arn": target.arn,
+        "address": targets.address(target).shown,
+        "accounts": target.accounts,
+        "backlog": backlog,
+        "backlog_limit": target.backlog_limit,
+        "when_full": target.when_full,
+        "oldest": oldest_s,
+        "node": recent and recent.node,
+        "error": recent and recent.error,
+    }
+
+
+def _test(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    if problem := targets.probe(targets.address(_existing(targets, arguments.name))):
+        raise CommandError(f"{arguments.name} did not confirm the test message: {problem}", code=FAILED)
+    terminal.say(f"{arguments.name} has confirmed the test message")
+    return OK
+
+
+def _remove(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    target = _existing(targets, arguments.name)
+    if not arguments.discard and (backlog := targets.backlog(target.name)[0]):
+        raise CommandError(f"{target.name} has a backlog of {backlog}; to discard it, add --discard", code=FAILED)
+    terminal.say(f"removed the target {target.name}; discarded events: {targets.remove(target)}")
+    return OK
+
+
+def _existing(targets: EventTargets, name: str) -> EventTarget:
+    known = targets.registry().live
+    if name not in known:
+        raise CommandError(f"there is no target {name}; the targets are: {', '.join(known) or 'none'}", code=FAILED)
+    return known[name]
+
+
+_ACTIONS: dict[str, tuple[str, Callable[[EventTargets, argparse.Namespace, Terminal], int]]] = {
+    "add": ("add a target, and print its ARN", _add),
+    "list": ("list the targets with their backlogs", _list),
+    "test": ("send a test message to a target from this machine", _test),
+    "remove": ("remove a target; rules that name it then have no effect", _remove),
+}

@@ -1,0 +1,1 @@
+"""The container-notifier daemon, which delivers the queued events of buckets to their targets."""

@@ -1,0 +1,171 @@
+"""Delivers the queue of one target, oldest first. An entry is removed only after the target has confirmed it."""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from objstore.authz.s3_acl import owner_of
+from objstore.container.passes.notify.recovery import recovered_event
+from objstore.container.passes.notify.senders.interface import EventMessage, EventSender
+from objstore.container.passes.notify.settings import ContainerNotifierSettings
+from objstore.core.events.record import event_message
+from objstore.core.events.targets import DROP, EventTarget
+from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.runtime.clock import Clock
+from objstore.wire.event_queue import QueuedEvent
+
+PAGE = 200
+BUSY_PAUSE_S = 0.1
+"""The pause while events keep arriving. It lets a batch build up."""
+RETRY_MIN_S, RETRY_MAX_S = 1.0, 10.0
+POSTPONED_MAX_S = 60.0
+"""The longest time for which an event that the target has rejected is passed over."""
+_DROPPED_AT_ONCE = 5000
+_log = logging.getLogger("objstore.container-notifier")
+
+
+class _TargetFailed(Exception):
+    """The target cannot take events at present."""
+
+
+@dataclass(slots=True)
+class TargetDelivery:
+    """The delivery to one target.
+
+    connect: Creates the target's client. It raises ValueError.
+    counts: The counters since the daemon last collected them.
+    backlog, oldest_s: The number of entries and the time of the oldest, as last seen.
+    error: The last failure, or "" if the queue has been emptied since.
+    """
+
+    target: EventTarget
+    connect: Callable[[], EventSender]
+    client: InternalClient
+    settings: ContainerNotifierSettings
+    clock: Clock
+    counts: Counter[str] = field(default_factory=Counter)
+    backlog: int = 0
+    oldest_s: float | None = None
+    error: str = ""
+    _sender: EventSender | None = None
+    _marker: str = ""
+    _retry_s: float = 0.0
+    _idle_s: float = 0.0
+    _postponed: dict[str, float] = field(default_factory=dict)
+
+    def step(self) -> float:
+        """Processes one page of the queue, and returns the seconds to pause. They are 0 while more pages follow."""
+        try:
+            is_busy = self._process_page()
+        except (EventQueueError, _TargetFailed) as error:
+            self._marker, self._retry_s = "", min(max(2 * self._retry_s, RETRY_MIN_S), RETRY_MAX_S)
+            self._note(str(error))
+            return self._retry_s
+        self._retry_s = 0.0
+        if self._marker:
+            return 0.0
+        self._idle_s = min(
+            BUSY_PAUSE_S if is_busy else max(2 * self._idle_s, BUSY_PAUSE_S), self.settings.poll_interval
+        )
+        return self._idle_s
+
+    def close(self) -> None:
+        if self._sender is not None:
+            self._sender.close()
+            self._sender = None
+
+    def _process_page(self) -> bool:
+        """Returns whether the page had an entry that was due. Raises EventQueueError or _TargetFailed."""
+        environ = self.client.services()
+        queues: EventService = environ[EVENTS]
+
+        def remove(entries: Sequence[QueuedEvent]) -> None:
+            if entries:
+                queues.store(environ, [entry.removal(self.clock.now()) for entry in entries])
+                self.backlog = max(self.backlog - len(entries), 0)
+
+        page, self.backlog = queues.entries(environ, self.target.name, self._marker, PAGE)
+        if not self._marker:
+            self.oldest_s = page[0].queued_at.seconds if page else None
+            if not page:
+                self._note("")
+        if self.target.when_full == DROP and (excess := self.backlog - self.target.backlog_limit) > 0:
+            remove(oldest := queues.entries(environ, self.target.name, "", min(excess, _DROPPED_AT_ONCE))[0])
+            _log.error("target=%s count=%d: events were dropped from the full backlog", self.target.name, len(oldest))
+            self.counts["dropped"] += len(oldest)
+            page = [entry for entry in page if entry not in set(oldest[:PAGE])]
+            if not page and oldest:
+                self._marker = oldest[-1].name
+                return True
+        self._marker = page[-1].name if len(page) == PAGE else ""
+        due, void = self._due(page)
+        remove(void)
+        if due:
+            self._send(due, remove)
+        return bool(due)
+
+    def _due(self, page: Sequence[QueuedEvent]) -> tuple[list[QueuedEvent], list[QueuedEvent]]:
+        """Returns the entries to send, and the intents of changes that are not in effect."""
+        now_s, elapsed_s = self.clock.now().seconds, self.clock.monotonic()
+        self._postponed = {name: until_s for name, until_s in self._postponed.items() if until_s > elapsed_s}
+        due, void = [], []
+        for entry in page:
+            if entry.name in self._postponed:
+                continue
+            if entry.event is None:
+                self._postpone(entry, f"the entry {entry.name} cannot be read by this release")
+            elif not entry.is_intent:
+                due.append(entry)
+            elif now_s - entry.queued_at.seconds >= self.settings.recovery_delay:
+                try:
+                    event = recovered_event(self.client, entry.event)
+                except EventQueueError as error:
+                    self._postpone(entry, str(error))
+                    continue
+                (void if event is None else due).append(entry._replace(event=event))
+        return due, void
+
+    def _send(self, due: Sequence[QueuedEvent], remove: Callable[[Sequence[QueuedEvent]], None]) -> None:
+        try:
+            self._sender = self._sender or self.connect()
+        except ValueError as error:
+            raise _TargetFailed(str(error)) from None
+        events = [entry.event for entry in due if entry.event is not None]
+        failures = self._sender.send(
+            [EventMessage(f"{each.bucket}/{each.key}", event_message(each, owner_of(each.account))) for each in events]
+        )
+        confirmed = [entry for entry, failure in zip(due, failures, strict=True) if failure is None]
+        self.counts["delivered"] += len(confirmed)
+        self.counts["recovered"] += sum(entry.is_intent for entry in confirmed)
+        self.counts["retried"] += len(due) - len(confirmed)
+        remove(confirmed)
+        for entry, failure in zip(due, failures, strict=True):
+            if failure is not None and failure.is_rejected:
+                self._postpone(entry, failure.reason)
+        reasons = [failure.reason for failure in failures if failure is not None and not failure.is_rejected]
+        if reasons:
+            raise _TargetFailed(reasons[0])
+        if not confirmed and len(due) > 1:
+            # A target that rejects everything gets one page a second, which also bounds the postponed entries.
+            self._retry_s = 0.0
+            raise _TargetFailed(self.error)
+        if not self._postponed:
+            self._note("")
+
+    def _postpone(self, entry: QueuedEvent, reason: str) -> None:
+        """Passes over an entry for as long as it has waited already, so that it does not hold up the others."""
+        age_s = self.clock.now().seconds - entry.queued_at.seconds
+        self._postponed[entry.name] = self.clock.monotonic() + min(max(age_s, RETRY_MIN_S), POSTPONED_MAX_S)
+        self._note(reason)
+
+    def _note(self, error: str) -> None:
+        """Records the state of the target, and logs when it begins or ceases to fail."""
+        if error and not self.error:
+            _log.warning("target=%s problem=%r: events are not delivered; will retry", self.target.name, error)
+        elif self.error and not error:
+            _log.info("target=%s: events are delivered again", self.target.name)
+        self.error = error[:300]

@@ -1,0 +1,87 @@
+"""One event, and its message in the JSON format of Amazon S3.
+
+See docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import NamedTuple
+from urllib.parse import quote_plus
+
+from objstore.core.events.rules import EXPIRED, EXPIRED_MARKER
+from objstore.core.timestamp import Timestamp
+
+EXPIRY_PRINCIPAL = "s3.amazonaws.com"
+"""The principal and source address of expirations. Consumers written for Amazon S3 recognize this value."""
+_OFFSET_MAX = 0xFF
+
+
+class ObjectEvent(NamedTuple):
+    """A change of an object.
+
+    name: The event's name, such as ObjectCreated:Put.
+    rule: The id of the rule that matched.
+    at: The change's timestamp, in its internal format. For an intent, it is the earliest that the change can have.
+    time: When the change was made, in ISO 8601. It differs from `at` if the change is backdated.
+    """
+
+    name: str
+    account: str
+    bucket: str
+    key: str
+    rule: str
+    at: str
+    time: str
+    principal: str = EXPIRY_PRINCIPAL
+    address: str = EXPIRY_PRINCIPAL
+    request: str = ""
+    region: str = "us-east-1"
+    size: int | None = None
+    etag: str | None = None
+    version: str | None = None
+
+
+def event_time(at: Timestamp) -> str:
+    return f"{at.isoformat[:23]}Z"
+
+
+def sequencer(at: Timestamp) -> str:
+    """Returns 18 hexadecimal digits that sort as the timestamps do, which decide the order of writes to a key."""
+    return f"{at.ticks:016X}{min(at.offset, _OFFSET_MAX):02X}"
+
+
+def event_message(event: ObjectEvent, owner: str) -> bytes:
+    """Returns the message of an event. `owner` is the name of the bucket's account in ACLs."""
+    details = {"size": event.size, "eTag": event.etag, "versionId": event.version}
+    record = {
+        "eventVersion": "2.3" if event.name in (EXPIRED, EXPIRED_MARKER) else "2.1",
+        "eventSource": "aws:s3",
+        "awsRegion": event.region,
+        "eventTime": event.time,
+        "eventName": event.name,
+        "userIdentity": {"principalId": event.principal},
+        "requestParameters": {"sourceIPAddress": event.address},
+        "responseElements": {"x-amz-request-id": event.request, "x-amz-id-2": event.request},
+        "s3": {
+            "s3SchemaVersion": "1.0",
+            "configurationId": event.rule,
+            "bucket": {
+                "name": event.bucket,
+                "ownerIdentity": {"principalId": owner},
+                "arn": f"arn:aws:s3:::{event.bucket}",
+            },
+            "object": {
+                "key": quote_plus(event.key, safe="/"),
+                **{name: value for name, value in details.items() if value is not None},
+                "sequencer": sequencer(Timestamp.parse(event.at)),
+            },
+        },
+    }
+    return json.dumps({"Records": [record]}, separators=(",", ":")).encode()
+
+
+def probe_message(now: Timestamp) -> bytes:
+    """Returns the message that tests a target. It has the fields of Amazon's s3:TestEvent."""
+    fields = {"Service": "Amazon S3", "Event": "s3:TestEvent", "Time": event_time(now)}
+    return json.dumps({**fields, "Bucket": "", "RequestId": now.normal, "HostId": "objstore"}).encode()

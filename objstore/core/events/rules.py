@@ -1,0 +1,94 @@
+"""The notification rules of a bucket, which are stored in its system metadata.
+
+The S3 API validates and stores the rules (s3/operations/notifications.py). No two rules of a bucket overlap, so an
+event matches at most one.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from typing import NamedTuple
+
+from objstore.core.events.targets import target_name_in
+from objstore.core.long_values import joined, piece_names
+
+NOTIFICATIONS = "objstore-notifications"
+"""The name of the rules in the container's system metadata. A bucket without rules has no such item."""
+PUT, POST, COPY = "ObjectCreated:Put", "ObjectCreated:Post", "ObjectCreated:Copy"
+COMPLETE = "ObjectCreated:CompleteMultipartUpload"
+DELETE, MARKER = "ObjectRemoved:Delete", "ObjectRemoved:DeleteMarkerCreated"
+EXPIRED, EXPIRED_MARKER = "LifecycleExpiration:Delete", "LifecycleExpiration:DeleteMarkerCreated"
+CREATED_EVENTS = (PUT, POST, COPY, COMPLETE)
+_EVENTS = (*CREATED_EVENTS, DELETE, MARKER, EXPIRED, EXPIRED_MARKER)
+EVENT_TYPES: Mapping[str, frozenset[str]] = {
+    **{
+        f"s3:{group}:*": frozenset(name for name in _EVENTS if name.startswith(group))
+        for group in ("ObjectCreated", "ObjectRemoved", "LifecycleExpiration")
+    },
+    **{f"s3:{name}": frozenset({name}) for name in _EVENTS},
+}
+"""The event types that a rule can name, each with the events that it covers."""
+
+
+class NotificationRule(NamedTuple):
+    """One rule.
+
+    arn: The target's ARN, as the client wrote it.
+    types: Keys of EVENT_TYPES.
+    prefix, suffix: The conditions on the key, or None if the rule has none.
+    form: The kind of the rule's XML element: Queue, Topic or CloudFunction. It has no effect.
+    """
+
+    id: str
+    arn: str
+    types: tuple[str, ...]
+    prefix: str | None = None
+    suffix: str | None = None
+    form: str = "Queue"
+
+    @property
+    def target(self) -> str:
+        return target_name_in(self.arn) or ""
+
+    @property
+    def events(self) -> frozenset[str]:
+        return frozenset().union(*(EVENT_TYPES.get(name, ()) for name in self.types))
+
+    def matches(self, event: str, key: str) -> bool:
+        return key.startswith(self.prefix or "") and key.endswith(self.suffix or "") and event in self.events
+
+    def overlaps(self, other: NotificationRule) -> bool:
+        """Returns whether some event would match both rules."""
+        short_prefix, long_prefix = sorted((self.prefix or "", other.prefix or ""), key=len)
+        short_suffix, long_suffix = sorted((self.suffix or "", other.suffix or ""), key=len)
+        shares_keys = long_prefix.startswith(short_prefix) and long_suffix.endswith(short_suffix)
+        return shares_keys and not self.events.isdisjoint(other.events)
+
+
+def dump_notification_rules(rules: Sequence[NotificationRule]) -> str:
+    """Returns the text to store, which is empty if there are no rules."""
+    return json.dumps([rule._asdict() for rule in rules], separators=(",", ":")) if rules else ""
+
+
+def stored_notification_rules(sysmeta: Mapping[str, str]) -> tuple[NotificationRule, ...]:
+    """Returns the rules in a container's system metadata. Raises ValueError if they are damaged."""
+    first = sysmeta.get(NOTIFICATIONS)
+    if not first:
+        return ()
+    return _parsed(tuple((name, sysmeta.get(name, "")) for name in piece_names(NOTIFICATIONS, first)))
+
+
+def matching_rule(sysmeta: Mapping[str, str], event: str, key: str) -> NotificationRule | None:
+    """Returns the rule that an event matches, if any. Raises ValueError if the stored rules are damaged."""
+    return next((rule for rule in stored_notification_rules(sysmeta) if rule.matches(event, key)), None)
+
+
+@lru_cache(maxsize=256)
+def _parsed(pieces: tuple[tuple[str, str], ...]) -> tuple[NotificationRule, ...]:
+    try:
+        items = json.loads(joined(NOTIFICATIONS, dict(pieces)) or "[]")
+        return tuple(NotificationRule(**{**item, "types": tuple(item["types"])}) for item in items)
+    except (TypeError, KeyError) as error:
+        raise ValueError(f"unexpected structure: {error}") from None

@@ -1,0 +1,53 @@
+"""The events of the objects that the expirer deletes.
+
+The entry in the expirer's queue serves as the intent. It is removed only after the event is stored, and a later pass
+recognizes its own tombstone, so an expirer that is killed loses no event.
+"""
+
+from __future__ import annotations
+
+import logging
+
+from objstore.core.events import rules
+from objstore.core.events.record import ObjectEvent, event_time
+from objstore.core.names import is_reserved
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
+from objstore.http.wsgi.internal_client import InternalClient
+from objstore.runtime.clock import Clock
+from objstore.wire.expiry_queue import ExpiryTask
+
+_log = logging.getLogger("objstore.object.expirer")
+
+
+class ExpiryEvents:
+    def __init__(self, client: InternalClient, clock: Clock) -> None:
+        self._client = client
+        self._clock = clock
+
+    def publish(self, task: ExpiryTask) -> bool:
+        """Queues the event of a deleted object if a rule matches it. Returns False if this must be tried again."""
+        if is_reserved(task.container):
+            return True
+        environ = self._client.services()
+        info = environ[keys.INFO].container(environ, task.account, task.container)
+        if not info.exists:
+            return info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+        # An unconditional task is a deletion that a client has deferred, such as that of a large object's segments.
+        name = rules.DELETE if task.is_unconditional else rules.EXPIRED
+        queues: EventService = environ[EVENTS]
+        try:
+            rule = rules.matching_rule(info.sysmeta, name, task.obj)
+            if rule is None:
+                return True
+            time, request = event_time(self._clock.now()), environ[keys.TRANSACTION_ID]
+            event = ObjectEvent(name, task.account, task.container, task.obj, rule.id, task.at.internal, time)
+            entry = queues.new_entry(environ, rule.target, event._replace(request=request))
+            if entry is not None:
+                queues.check_space(environ, rule.target)
+                queues.store(environ, [entry.row()])
+        except (EventQueueError, ValueError) as error:
+            _log.warning("path=%r problem=%r: the event of the expiry is not queued; will retry", task.path, str(error))
+            return False
+        return True

@@ -1,0 +1,127 @@
+"""The proxy's implementation of EventService. It reads and writes the rows of wire/event_queue.py with the same quorums
+as any other container."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from typing import Any
+from urllib.parse import urlencode
+
+from objstore.core.events.record import ObjectEvent
+from objstore.core.events.targets import REFUSE, EventTarget
+from objstore.core.http.headers import title
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.events import EventQueueError
+from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.update_targets import plan_without_targets
+from objstore.wire.container_update import ContainerUpdate, update_request
+from objstore.wire.event_queue import (
+    EVENTS_ACCOUNT,
+    REGISTRY,
+    QueuedEvent,
+    TargetRegistry,
+    queue_of,
+    queued_event,
+    registry_of,
+)
+
+TARGETS_CACHED_S = 5.0
+BACKLOG_CACHED_S = 1.0
+"""A backlog can exceed its limit by the events of this many seconds."""
+_WARNING_INTERVAL_S = 60.0
+
+
+class EventQueues:
+    """There is one instance per worker. `proxy` is the bare proxy application."""
+
+    def __init__(self, services: Services, proxy: WSGIApp) -> None:
+        self._services = services
+        self._client = InternalClient(proxy, "objstore events")
+        self._targets: dict[str, EventTarget] = {}
+        self._targets_until_s = 0.0
+        self._backlogs: dict[str, tuple[float, int]] = {}
+        self._warned_until_s = 0.0
+
+    def new_entry(self, environ: Environ, target: str, event: ObjectEvent) -> QueuedEvent | None:
+        known = self._targets.get(target)
+        # A cached refusal is never used, because it would lose the events of a target that has just been added.
+        if known is None or not known.serves(event.account):
+            known = self.registry(environ).targets.get(target)
+        elif self._services.clock.monotonic() >= self._targets_until_s:
+            self._targets_until_s = self._services.clock.monotonic() + TARGETS_CACHED_S
+            try:
+                known = self.registry(environ).targets.get(target)
+            except EventQueueError:
+                pass  # The cached target stays in use, and the queue's own replicas decide whether the write succeeds.
+        if known is not None and not known.serves(event.account):
+            return None
+        return QueuedEvent(target, f"{self._services.clock.now().normal}-{os.urandom(6).hex()}", event)
+
+    def check_space(self, environ: Environ, target: str) -> None:
+        known, now_s = self._targets.get(target), self._services.clock.monotonic()
+        if known is None or known.when_full != REFUSE:
+            return
+        until_s, backlog = self._backlogs.get(target, (0.0, 0))
+        if now_s >= until_s:
+            self._backlogs[target] = now_s + BACKLOG_CACHED_S, backlog
+            backlog = self.entries(environ, target, "", 1)[1]
+            self._backlogs[target] = now_s + BACKLOG_CACHED_S, backlog
+        if backlog < known.backlog_limit:
+            return
+        if now_s >= self._warned_until_s:
+            self._warned_until_s = now_s + _WARNING_INTERVAL_S
+            self._services.logger.error(
+                "target=%s backlog=%d: writes are refused because the backlog of events is full; see: objstore events "
+                "list",
+                target,
+                backlog,
+            )
+        raise EventQueueError(f"The backlog of the event target {target} is full. Try again later.")
+
+    def store(self, environ: Environ, rows: Sequence[ContainerUpdate]) -> None:
+        headers, body = update_request(rows)
+        place = self._services.container_place(EVENTS_ACCOUNT, rows[0].container)
+        lines = [
+            ("Host", "localhost"),
+            *((title(name), value) for name, value in headers.items()),
+            ("Content-Length", str(len(body))),
+            *trace_headers(environ),
+        ]
+        plan = plan_without_targets(BackendRequest("UPDATE", place.path, lines, body))
+        status = self._services.write(place, plan, use_replication=uses_replication(environ)).status
+        if status != HTTPStatus.ACCEPTED:
+            raise _unavailable(rows[0].container, status)
+
+    def registry(self, environ: Environ) -> TargetRegistry:
+        registry = registry_of(self._listing(environ, REGISTRY, {})[0])
+        self._targets = registry.targets
+        self._targets_until_s = self._services.clock.monotonic() + TARGETS_CACHED_S
+        return registry
+
+    def entries(self, environ: Environ, target: str, marker: str, limit: int) -> tuple[list[QueuedEvent], int]:
+        limit = min(limit, self._services.cluster.limits.container_listing_limit)
+        rows, count = self._listing(environ, queue_of(target), {"marker": marker, "limit": limit})
+        return [queued_event(target, row) for row in rows], count
+
+    def _listing(self, environ: Environ, container: str, query: dict[str, object]) -> tuple[list[dict[str, Any]], int]:
+        """Returns one page of a container, and the number of all its rows."""
+        path = f"/v1/{EVENTS_ACCOUNT}/{container}"
+        headers = {"x-backend-use-replication-network": str(uses_replication(environ)).lower()}
+        response = self._client.request("GET", path, query=urlencode({"format": "json", **query}), headers=headers)
+        if response.status == HTTPStatus.NOT_FOUND:
+            response.discard()
+            return [], 0
+        try:
+            return rows_of(response, path), int(response.headers.get("x-container-object-count", "0"))
+        except ListingFailed:
+            raise _unavailable(container, response.status) from None
+
+
+def _unavailable(container: str, status: int) -> EventQueueError:
+    where = f"{EVENTS_ACCOUNT}/{container}"
+    return EventQueueError(f"Too few container servers of the event queue {where} are available (status {status}).")
