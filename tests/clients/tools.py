@@ -102,8 +102,13 @@ def from_conda_forge(program: str, package: str) -> Path:
 
 def hadoop() -> tuple[Path, str]:
     """Java, and the class path of the jars that hadoop/pom.xml names (about 350 MB). Raises ToolsMissing."""
+    return from_maven("hadoop")
+
+
+def from_maven(name: str) -> tuple[Path, str]:
+    """Returns Java, and the class path of the jars that NAME/pom.xml names. Raises ToolsMissing."""
     found = programs({"java": "default-jre-headless", "mvn": "maven"})
-    pom = HERE / "hadoop" / "pom.xml"
+    pom = HERE / name / "pom.xml"
 
     def maven_install(folder: Path) -> None:
         folder.mkdir()
@@ -111,7 +116,7 @@ def hadoop() -> tuple[Path, str]:
         copy = shutil.copy(pom, folder)
         run([str(found["mvn"]), "-B", "-q", "--strict-checksums", "-f", str(copy), *options, _MAVEN_CLASSPATH])
 
-    return found["java"], (installed("hadoop", pom.read_bytes(), maven_install) / "classpath.txt").read_text()
+    return found["java"], (installed(name, pom.read_bytes(), maven_install) / "classpath.txt").read_text()
 
 
 def installed(name: str, pins: bytes, install_into: Callable[[Path], None]) -> Path:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from objstore.account.passes.reap import AccountReaper
@@ -15,10 +16,12 @@ from objstore.consistency.quorum import quorum_size
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.container.account_update import AccountUpdates
+from objstore.container.passes.notify import delivery
 from objstore.container.passes.reconcile.daemon import ContainerReconciler
 from objstore.core.timestamp import ZERO
 from objstore.db import rows
 from objstore.db.pending.tail import Tail
+from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
 from objstore.object import response_body
 from objstore.object.handlers.put import PutHandler
@@ -27,11 +30,13 @@ from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferR
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.proxy.consistency import database_timestamps
+from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
 from objstore.replication.databases import replicator
 from objstore.ring import moves
+from objstore.runtime import green
 from objstore.storage import resolve
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
@@ -216,7 +221,25 @@ def _old_replicas_leave_at_once() -> None:
     moves.moves_between = lambda *_: {}
 
 
+def _events_stored_later() -> None:
+    """The proxy acknowledges a change without waiting for its event, and does not notice if that is not stored."""
+    store = EventQueues.store
+    EventQueues.store = lambda *arguments: green.call_after(1.0, lambda: green.spawn(_quietly, store, *arguments))
+
+
+def _quietly(function: Callable[..., object], *arguments: object) -> None:
+    with suppress(EventQueueError):
+        function(*arguments)
+
+
+def _intents_ignored() -> None:
+    """The intent of an interrupted change is removed without a look at the object."""
+    delivery.recovered_event = lambda *_: None
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
+    "events stored later": _events_stored_later,
+    "intents ignored": _intents_ignored,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

@@ -20,6 +20,7 @@ from tests.sim.checks import Checks
 from tests.sim.clients import Clients
 from tests.sim.conversation import Script, churn, race, script
 from tests.sim.disk import SimFs
+from tests.sim.events import EventScenario
 from tests.sim.faults import Faults
 from tests.sim.history import History
 from tests.sim.host import HOST, Ended, Stuck, where_everybody_waits
@@ -38,7 +39,7 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script}
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
-MIXES = ("plain", "deep", "accounts", "rsync", "policies", *JUDGED)
+MIXES = ("plain", "deep", "accounts", "rsync", "policies", "events", *JUDGED)
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
 _OVERLOAD = 10.0
@@ -106,6 +107,10 @@ def run_seed(
     try:
         if mix in JUDGED:
             _converse(World(root, skews_s=(0.0,), engine=engine), outcome, troubles, JUDGED[mix])
+        elif mix == "events":
+            scenario = EventScenario(World(root, skews_s=(0.0,), engine=engine))
+            outcome.problems += scenario.play(clients, requests, faults)
+            outcome.writes = scenario.acknowledged_count
         else:
             _play(World(root, 2 if mix == "policies" else 1, engine=engine), outcome, mix, clients, requests, faults)
         if engine == "memory":

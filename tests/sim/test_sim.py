@@ -26,6 +26,8 @@ CAUGHT_BY_MORE = {
     "unchecked reads": ("deep", "1..60"),
     "rows unsynced": ("deep", "40..120"),
     "early database removal": ("deep", "1..40"),
+    "events stored later": ("events", "1..40"),
+    "intents ignored": ("events", "1..40"),
     "reaped in name only": ("accounts", "1..20"),
     "rsync is believed": ("rsync", "1..20"),
     "never told again": ("deep", "1..20"),
@@ -115,6 +117,11 @@ def test_after_all_faults_everything_is_there_in_many_more_runs():
 @pytest.mark.long
 def test_after_faults_that_look_for_certain_losses_everything_is_there():
     assert "100 seeds, 0 failed" in passes("--mix", "deep", "--seeds", "1..100", "--jobs", "2")
+
+
+@pytest.mark.long
+def test_every_acknowledged_change_reaches_its_event_target():
+    assert "20 seeds, 0 failed" in passes("--mix", "events", "--seeds", "1..20", "--jobs", "2")
 
 
 @pytest.mark.long

@@ -174,7 +174,7 @@ class _CountedBody:
 
 def _event_name(environ: Environ, info: ContainerInfo) -> str:
     if environ["REQUEST_METHOD"] == "PUT":
-        if _MULTIPART_ETAG in environ and keys.SEGMENTS in environ:
+        if keys.S3_REQUEST in environ and "uploadId" in environ[keys.S3_REQUEST].query:
             return rules.COMPLETE
         if keys.COPY_SOURCE in environ or requested_id(environ):
             return rules.COPY
