@@ -22,7 +22,6 @@ from objstore.core.events.targets import BACKLOG_LIMIT, DROP, KINDS, REFUSE, Eve
 from objstore.core.text_files import TextEncodingError, decoded
 from objstore.http.wsgi.events import EventQueueError
 from objstore.ring.formats.ring_file import RingFileError
-from objstore.runtime import green
 from objstore.wire.event_queue import DeliveryReport
 
 EXAMPLE = """\
@@ -40,39 +39,42 @@ The owners of buckets choose their events with: objstore bucket events
 Exit codes: 0 success; 1 failure.
 """
 _FILE_BYTES_MAX = 64 << 10
+_ACTION_OF_OPTION = {
+    **dict.fromkeys("url url_file secret_file ca_file account backlog_limit when_full replace".split(), "add"),
+    "discard": "remove",
+    "json": "list",
+}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    actions = parser.add_subparsers(dest="action", required=True, metavar="ACTION")
-    parsers = {name: actions.add_parser(name, help=text, description=text) for name, (text, _) in _ACTIONS.items()}
-    for name, each in parsers.items():
-        add_directory(each)
-        if name != "list":
-            each.add_argument("name", type=_name, metavar="NAME", help="the target's name, which is part of its ARN")
-    add = parsers["add"].add_argument
+    parser.add_argument("action", choices=_ACTIONS)
+    add_directory(parser)
+    parser.add_argument("name", type=_name, nargs="?", metavar="NAME", help="the target's name, which is in its ARN")
+    add = parser.add_argument_group("the target, for add").add_argument
     add("url", nargs="?", metavar="URL", help="http[s]://, kafka[s]://, amqp[s]:// or redis[s]://, without a password")
     add("--url-file", metavar="FILE", help="read the URL from this file, if it is a secret itself; - is standard input")
     add("--secret-file", metavar="FILE", help="the webhook's token or the broker's password; - is standard input")
     add("--ca-file", metavar="FILE", help="trust the certificates in this PEM file instead of the system's")
-    add("--account", action="append", default=[], help="allow only this account, such as AUTH_test (may be repeated)")
-    add("--backlog-limit", type=_limit, default=BACKLOG_LIMIT, metavar="N", help="in events (default: %(default)s)")
-    add(
-        "--when-full",
-        choices=(REFUSE, DROP),
-        default=REFUSE,
-        help="refuse the writes that would add an event (default), or drop the oldest events",
-    )
+    add("--account", action="append", help="allow only this account, such as AUTH_test (may be repeated)")
+    add("--backlog-limit", type=_limit, metavar="N", help=f"the most undelivered events (default: {BACKLOG_LIMIT})")
+    add("--when-full", choices=(REFUSE, DROP), help="refuse further writes (default), or drop the oldest events")
     add("--replace", action="store_true", help="replace all settings of an existing target, and keep its backlog")
-    parsers["list"].add_argument("--json", action="store_true", help="print the result as JSON")
-    parsers["remove"].add_argument("--discard", action="store_true", help="also if undelivered events are lost")
+    parser.add_argument("--discard", action="store_true", help="remove: also if undelivered events are lost")
+    parser.add_argument("--json", action="store_true", help="list: print the result as JSON")
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
+    action = arguments.action
+    if (arguments.name is None) != (action == "list"):
+        raise CommandError(f"events {action} {'takes no' if action == 'list' else 'needs a'} NAME", code=USAGE)
+    for option, wanted in _ACTION_OF_OPTION.items():
+        if getattr(arguments, option) and action != wanted:
+            shown = "a URL" if option == "url" else f"--{option.replace('_', '-')}"
+            raise CommandError(f"{shown} applies only to events {wanted}", code=USAGE)
     root = directory_of(arguments).root
     swift_dir = root if (root / "swift.conf").exists() else existing_directory(arguments).etc
-    green.patch_sockets()
     try:
-        return _ACTIONS[arguments.action][1](EventTargets(swift_dir), arguments, terminal)
+        return _ACTIONS[action](EventTargets(swift_dir), arguments, terminal)
     except RingFileError as error:
         raise CommandError(str(error)) from None
     except EventQueueError as error:
@@ -97,14 +99,15 @@ def _limit(text: str) -> int:
 
 def _add(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
     address = _address(arguments, terminal)
-    for account in arguments.account:
+    accounts = tuple(account.strip() for account in arguments.account or ())
+    for account in accounts:
         if "_" not in account or ":" in account:
             raise CommandError(f"--account {account!r}: expected the name in the storage URL, as AUTH_test", code=USAGE)
     if arguments.name in targets.registry().live and not arguments.replace:
         raise CommandError(f"the target {arguments.name} already exists; to change it, add --replace", code=FAILED)
     sender_for(address, 1.0).close()  # This fails if the client library is missing.
-    limits = arguments.backlog_limit, arguments.when_full
-    target = EventTarget(arguments.name, address.kind, "", *limits, tuple(arguments.account))
+    limits = arguments.backlog_limit or BACKLOG_LIMIT, arguments.when_full or REFUSE
+    target = EventTarget(arguments.name, address.kind, "", *limits, accounts)
     targets.put(target, address)
     terminal.say(target.arn)
     return OK
@@ -207,9 +210,9 @@ def _existing(targets: EventTargets, name: str) -> EventTarget:
     return known[name]
 
 
-_ACTIONS: dict[str, tuple[str, Callable[[EventTargets, argparse.Namespace, Terminal], int]]] = {
-    "add": ("add a target, and print its ARN", _add),
-    "list": ("list the targets with their backlogs", _list),
-    "test": ("send a test message to a target from this machine", _test),
-    "remove": ("remove a target; rules that name it then have no effect", _remove),
+_ACTIONS: dict[str, Callable[[EventTargets, argparse.Namespace, Terminal], int]] = {
+    "add": _add,
+    "list": _list,
+    "test": _test,
+    "remove": _remove,
 }

@@ -45,7 +45,7 @@ def test_no_operation_is_taken_for_the_one_without_its_subresource(method, level
 
 @pytest.mark.parametrize(
     "name",
-    "accelerate analytics intelligent-tiering inventory logging metrics notification object-lock "
+    "accelerate analytics intelligent-tiering inventory logging metrics object-lock "
     "replication requestPayment website".split(),
 )
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])

@@ -28,6 +28,7 @@ from objstore.daemon.context import DaemonContext
 from objstore.daemon.event_backlogs import EVENT_TARGETS, EventBacklog
 from objstore.daemon.node_share import NodeShares
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.ring.reload import ReloadingRing
@@ -86,6 +87,7 @@ class ContainerNotifier:
     name: str = "container-notifier"
     _workers: dict[str, _Worker] = field(default_factory=dict, init=False)
     _first_seen_s: dict[str, float] = field(default_factory=dict, init=False)
+    _backlogs: list[EventBacklog] = field(default_factory=list, init=False)
     _has_reported: bool = field(default=True, init=False)
 
     def jobs(self, scope: PassScope) -> Iterator[PassJob]:
@@ -104,24 +106,32 @@ class ContainerNotifier:
             self._run_workers({name: worker.delivery.target for name, worker in self._workers.items()}, counts)
             return +counts
         self._run_workers({name: each for name, each in registry.live.items() if self._is_mine(name, registry)}, counts)
-        now = self.clock.now()
+        self._backlogs = []
         for name, worker in self._workers.items():
-            last, report = registry.reports.get(name), DeliveryReport(self.node, now.seconds, worker.delivery.error)
-            if last is None or last._replace(at_s=now.seconds) != report or now.seconds - last.at_s >= REPORT_S:
-                with suppress(EventQueueError):
-                    queues.store(environ, [report_row(name, report, now)])
+            try:
+                self._report(environ, worker.delivery, registry.reports.get(name))
+            except EventQueueError as error:
+                _log.warning("target=%s problem=%r: the backlog cannot be reported", name, str(error))
+                counts[FAILURES] += 1
         return +counts
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns the backlogs of this node's targets, for metrics and `objstore status`."""
-        backlogs = {
-            name: EventBacklog(
-                name, each.backlog, each.target.backlog_limit, each.oldest_s, each.error, self.clock.now().seconds
-            )._asdict()
-            for name, each in ((name, worker.delivery) for name, worker in self._workers.items())
-        }
-        is_needed, self._has_reported = bool(backlogs) or self._has_reported, bool(backlogs)
-        return {EVENT_TARGETS: list(backlogs.values())} if is_needed else {}
+        is_needed, self._has_reported = bool(self._backlogs) or self._has_reported, bool(self._backlogs)
+        return {EVENT_TARGETS: [each._asdict() for each in self._backlogs]} if is_needed else {}
+
+    def _report(self, environ: Environ, delivery: TargetDelivery, last: DeliveryReport | None) -> None:
+        """Measures a target's backlog, and renews the report in the registry. Raises EventQueueError."""
+        queues: EventService = environ[EVENTS]
+        target, now = delivery.target, self.clock.now()
+        oldest, count = queues.entries(environ, target.name, "", 1)
+        oldest_s = oldest[0].queued_at.seconds if oldest else None
+        self._backlogs.append(
+            EventBacklog(target.name, count, target.backlog_limit, oldest_s, delivery.error, now.seconds)
+        )
+        report = DeliveryReport(self.node, now.seconds, delivery.error)
+        if last is None or last._replace(at_s=now.seconds) != report or now.seconds - last.at_s >= REPORT_S:
+            queues.store(environ, [report_row(target.name, report, now)])
 
     def _is_mine(self, target: str, registry: TargetRegistry) -> bool:
         rank, last, now_s = self.rank(target), registry.reports.get(target), self.clock.now().seconds

@@ -38,7 +38,6 @@ class TargetDelivery:
 
     connect: Creates the target's client. It raises ValueError.
     counts: The counters since the daemon last collected them.
-    backlog, oldest_s: The number of entries and the time of the oldest, as last seen.
     error: The last failure, or "" if the queue has been emptied since.
     """
 
@@ -48,8 +47,6 @@ class TargetDelivery:
     settings: ContainerNotifierSettings
     clock: Clock
     counts: Counter[str] = field(default_factory=Counter)
-    backlog: int = 0
-    oldest_s: float | None = None
     error: str = ""
     _sender: EventSender | None = None
     _marker: str = ""
@@ -86,21 +83,18 @@ class TargetDelivery:
         def remove(entries: Sequence[QueuedEvent]) -> None:
             if entries:
                 queues.store(environ, [entry.removal(self.clock.now()) for entry in entries])
-                self.backlog = max(self.backlog - len(entries), 0)
 
-        page, self.backlog = queues.entries(environ, self.target.name, self._marker, PAGE)
-        if not self._marker:
-            self.oldest_s = page[0].queued_at.seconds if page else None
-            if not page:
-                self._note("")
-        if self.target.when_full == DROP and (excess := self.backlog - self.target.backlog_limit) > 0:
+        page, backlog = queues.entries(environ, self.target.name, self._marker, PAGE)
+        if not page and not self._marker:
+            self._note("")
+        if self.target.when_full == DROP and (excess := backlog - self.target.backlog_limit) > 0:
             remove(oldest := queues.entries(environ, self.target.name, "", min(excess, _DROPPED_AT_ONCE))[0])
             _log.error("target=%s count=%d: events were dropped from the full backlog", self.target.name, len(oldest))
             self.counts["dropped"] += len(oldest)
-            page = [entry for entry in page if entry not in set(oldest[:PAGE])]
-            if not page and oldest:
+            if len(oldest) == _DROPPED_AT_ONCE:
                 self._marker = oldest[-1].name
                 return True
+            page = queues.entries(environ, self.target.name, "", PAGE)[0]
         self._marker = page[-1].name if len(page) == PAGE else ""
         due, void = self._due(page)
         remove(void)

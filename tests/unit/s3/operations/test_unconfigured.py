@@ -17,7 +17,6 @@ DOCUMENTS = {
     "abac": b"<Status>Disabled</Status>",
     "accelerate": b"<AccelerateConfiguration ",
     "logging": b"<BucketLoggingStatus ",
-    "notification": b"<NotificationConfiguration ",
     "requestPayment": b"<Payer>BucketOwner</Payer>",
     "analytics": b"<IsTruncated>false</IsTruncated>",
     "intelligent-tiering": b"<IsTruncated>false</IsTruncated>",

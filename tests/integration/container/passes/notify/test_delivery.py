@@ -122,7 +122,7 @@ def test_events_wait_for_a_failing_target_and_a_rejected_one_holds_up_no_other(w
         world.put(bucket, key)
     world.sender.fails = lambda message: SendFailure("down")
     assert [running.step() for _ in range(6)] == [1, 2, 4, 8, 10, 10]
-    assert (running.backlog, running.error) == (4, "down")
+    assert (len(world.queued()), running.error) == (4, "down")
     world.sender.fails = lambda message: SendFailure("status 400", True) if message.key.endswith("bad") else None
     assert [key for _, key in summary(world.deliver(running))] == ["a", "b", "c"]
     assert ([entry.event.key for entry in world.queued()], running.error) == (["bad"], "status 400")
