@@ -108,6 +108,14 @@ groups:
           summary: "{{ $labels.instance }} cannot deliver container updates, so listings are out of date"
           description: A container server is down or slow.
           page: doc/operations/health.md
+      - alert: ObjstoreEventsWait
+        expr: objstore_event_backlog_age_seconds > 900
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Events for the target {{ $labels.target }} are not delivered"
+          description: By default, writes that have events for this target are refused once its backlog is full.
+          page: doc/s3-events.md
       - alert: ObjstoreQuarantine
         expr: delta(objstore_quarantined_items[1d]) > 0
         labels: {severity: warning}

@@ -18,7 +18,7 @@ from objstore.cluster.health.rules import duration
 from objstore.container.passes.notify.addresses import TargetAddress
 from objstore.container.passes.notify.daemon import TAKEOVER_S
 from objstore.container.passes.notify.senders.table import sender_for
-from objstore.core.events.targets import BACKLOG_LIMIT, DROP, KINDS, REFUSE, EventTarget, is_target_name
+from objstore.core.events.targets import BACKLOG_LIMIT, DROP, REFUSE, EventTarget, is_target_name
 from objstore.core.text_files import TextEncodingError, decoded
 from objstore.http.wsgi.events import EventQueueError
 from objstore.ring.formats.ring_file import RingFileError
@@ -84,10 +84,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 
 def _name(text: str) -> str:
-    if not is_target_name(text) or text in KINDS:
-        raise argparse.ArgumentTypeError(
-            f"{text[:80]!r}: expected at most 64 letters, digits, _ and -, other than {', '.join(KINDS)}"
-        )
+    if not is_target_name(text):
+        raise argparse.ArgumentTypeError(f"{text[:80]!r}: expected at most 64 letters, digits, _ and -")
     return text
 
 

@@ -50,5 +50,5 @@ def target_name_in(arn: str) -> str | None:
     parts = arn.split(":")
     if len(parts) not in (6, 7) or parts[0] != "arn" or parts[2] not in _SERVICES:
         return None
-    name = parts[-2] if parts[-1] in KINDS else parts[-1]
+    name = parts[-2] if parts[-1] in KINDS and not parts[1].startswith("aws") else parts[-1]
     return name if is_target_name(name) else None

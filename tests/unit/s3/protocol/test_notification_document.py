@@ -66,6 +66,7 @@ def test_invalid_documents_are_refused(rules, code):
         ("arn:minio:sqs:us-east-1:_:kafka", "_"),
         ("arn:aws:sqs:us-east-1:123456789012:hook", "hook"),
         ("arn:aws:lambda:us-east-1:123456789012:function:hook", "hook"),
+        ("arn:aws:sqs:us-east-1:123456789012:kafka", "kafka"),
         ("arn:aws:s3:::hook", None),
         ("arn:objstore:sqs::a/b:webhook", None),
         ("hook", None),
