@@ -108,7 +108,8 @@ def registry_of(rows: Iterable[Mapping[str, Any]]) -> TargetRegistry:
         if kind == "target":
             content = json.loads(row["hash"])
             known = {key: content[key] for key in EventTarget.__dataclass_fields__ if key in content}
-            registry.targets[name] = EventTarget(**known | {"accounts": tuple(content["accounts"])})
+            known["accounts"] = tuple(content["accounts"])
+            registry.targets[name] = EventTarget(**known)
         elif kind == "report":
             content = json.loads(row["hash"])
             registry.reports[name] = DeliveryReport(*(content[key] for key in DeliveryReport._fields))

@@ -106,7 +106,8 @@ class TargetDelivery:
         """Returns the entries to send, and the intents of changes that are not in effect."""
         now_s, elapsed_s = self.clock.now().seconds, self.clock.monotonic()
         self._postponed = {name: until_s for name, until_s in self._postponed.items() if until_s > elapsed_s}
-        due, void = [], []
+        due: list[QueuedEvent] = []
+        void: list[QueuedEvent] = []
         for entry in page:
             if entry.name in self._postponed:
                 continue
