@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import argparse
 import json
-import ssl
 import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 
 from objstore.admin.event_targets import EventTargets
 from objstore.cli.cluster.arguments import add_directory, directory_of, existing_directory
@@ -117,13 +119,14 @@ def _address(arguments: argparse.Namespace, terminal: Terminal) -> TargetAddress
     url, secret, authorities = (
         _read(name, terminal) for name in (arguments.url_file, arguments.secret_file, arguments.ca_file)
     )
+    try:
+        certificates = x509.load_pem_x509_certificates(authorities.encode()) if authorities else []
+    except ValueError:
+        raise CommandError(f"{arguments.ca_file}: expected certificates in PEM format", code=USAGE) from None
+    authorities = "".join(each.public_bytes(Encoding.PEM).decode() for each in certificates)
     address = TargetAddress(url or arguments.url.strip(), secret, authorities)
     try:
         address.check()
-        if authorities:
-            ssl.create_default_context(cadata=authorities)
-    except (ssl.SSLError, TypeError):
-        raise CommandError(f"{arguments.ca_file}: expected certificates in PEM format", code=USAGE) from None
     except ValueError as error:
         raise CommandError(str(error), code=USAGE) from None
     return address

@@ -13,6 +13,7 @@ from objstore.container.passes.notify.senders.interface import EventMessage, Eve
 from objstore.container.passes.notify.settings import ContainerNotifierSettings
 from objstore.core.events.record import event_message
 from objstore.core.events.targets import DROP, EventTarget
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.runtime.clock import Clock
@@ -49,6 +50,7 @@ class TargetDelivery:
     counts: Counter[str] = field(default_factory=Counter)
     error: str = ""
     _sender: EventSender | None = None
+    _environ: Environ = field(default_factory=dict)
     _marker: str = ""
     _retry_s: float = 0.0
     _idle_s: float = 0.0
@@ -77,7 +79,7 @@ class TargetDelivery:
 
     def _process_page(self) -> bool:
         """Returns whether the page had an entry that was due. Raises EventQueueError or _TargetFailed."""
-        environ = self.client.services()
+        environ = self._environ = self._environ or self.client.services()
         queues: EventService = environ[EVENTS]
 
         def remove(entries: Sequence[QueuedEvent]) -> None:
