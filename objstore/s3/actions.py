@@ -37,17 +37,17 @@ _BUCKET_ACTIONS = {
     "HEAD": {"": "ListBucket"},
     "PUT": {
         "": "CreateBucket", "acl": "PutBucketAcl", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
-        "encryption": "PutEncryptionConfiguration",
+        "encryption": "PutEncryptionConfiguration", "notification": "PutBucketNotification",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
-        "notification": "PutBucketNotification",
-        "versioning": "PutBucketVersioning",
+        "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
         "encryption": "PutEncryptionConfiguration",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "DeleteBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
+        "website": "DeleteBucketWebsite",
     },
 }  # fmt: skip
 _READS = {

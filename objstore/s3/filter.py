@@ -3,12 +3,13 @@
 A request belongs to S3 if it has an S3 signature, a host name under storage_domain, or a path that begins with a bucket
 name. The filter executes it as subrequests to the rest of the pipeline, so both APIs see the same accounts, containers
 and objects. Other requests pass through, by way of sharing.py, swift_tags.py and swift_subresources.py.
+A host name under website_domain belongs to neither API, and website/endpoint.py handles all its requests.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache, partial
 from typing import Any
 
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
@@ -19,21 +20,24 @@ from objstore.http.status import status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.s3.auth.authentication import Authentication, payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
+from objstore.s3.forms.upload import FormUpload
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import preflight, with_cors_headers
-from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import query_of
-from objstore.s3.protocol.target import bucket_of_host, is_bucket_name, is_reserved, target_of
-from objstore.s3.routes import check_headers, operation_of
+from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, is_reserved, target_of
+from objstore.s3.routes import check_headers, check_owner, operation_of
 from objstore.s3.settings import S3Settings
 from objstore.s3.sharing import SwiftSharing
 from objstore.s3.swift_subresources import SwiftSubresources
 from objstore.s3.swift_tags import SwiftTags
+from objstore.s3.website.endpoint import WebsiteRequest
+from objstore.s3.website.hosts import route_of_host
 
 _SWIFT_PREFIX = "/v1/"
 _SWIFT_HEADERS = ("HTTP_X_AUTH_TOKEN", "HTTP_X_STORAGE_TOKEN", "HTTP_X_AUTH_USER", "HTTP_X_STORAGE_USER")
@@ -47,7 +51,10 @@ class S3:
         self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
         self._settings = settings
         self._clock = clock or SystemClock()
-        self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
+        domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
+        self._route_of_host = lru_cache(maxsize=256)(
+            partial(route_of_host, storage_domains=domains, website_domains=settings.website_domain)
+        )
         self.take_access_keys(())
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
@@ -57,7 +64,9 @@ class S3:
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         environ[keys.REGION] = self._settings.location
-        bucket = bucket_of_host(environ.get("HTTP_HOST", ""), self._domains)
+        bucket, is_website = self._route_of_host(environ.get("HTTP_HOST", ""))
+        if is_website:
+            return self._serve(environ, start_response, bucket, is_website=True)
         if is_signed(environ):
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
@@ -94,9 +103,14 @@ class S3:
         environ.update(original)
         return self._serve(environ, start_response, None)
 
-    def _serve(self, environ: Environ, start_response: StartResponse, bucket: str | None) -> Iterable[bytes]:
+    def _serve(
+        self, environ: Environ, start_response: StartResponse, bucket: str | None, *, is_website: bool = False
+    ) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
-        response = self._respond(environ, bucket)
+        if is_website and bucket is not None:
+            response = WebsiteRequest(self._app, environ, bucket, self._settings).respond()
+        else:
+            response = self._respond(environ, bucket)
         transaction = environ.get(keys.TRANSACTION_ID, "")
         headers = [(_shown_name(name), value) for name, value in response.headers.items()]
         headers += [("x-amz-request-id", transaction), ("x-amz-id-2", transaction)]
@@ -125,6 +139,11 @@ class S3:
             # The URL may be presigned, but its signature is for the request that follows the preflight.
             call = S3Call(self._app, environ, target, query, None, None, self._settings)
             return preflight(call, self._authentication.account_named(query))
+        if environ["REQUEST_METHOD"] == "POST" and _is_form_upload(environ, target, query):
+            assert target.bucket is not None
+            return FormUpload(self._app, environ, target.bucket, self._settings).respond(
+                self._authentication, self._clock
+            )
         if is_signed(environ):
             signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
             signed.key.identify(environ)
@@ -132,10 +151,14 @@ class S3:
         check_headers(environ)
         payload = payload_of(environ, signed)
         call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
-        expected = environ.get("HTTP_X_AMZ_EXPECTED_BUCKET_OWNER")
-        if expected is not None and target.bucket is not None and expected != call.owner:
-            raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")
+        check_owner(call)
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
+
+
+def _is_form_upload(environ: Environ, target: S3Target, query: Mapping[str, str]) -> bool:
+    """Returns whether a POST is a form for a bucket. Only the signature in the form's fields counts for it."""
+    is_for_bucket = target.bucket is not None and target.key is None and SUBRESOURCES.isdisjoint(query)
+    return is_for_bucket and is_form(environ.get("CONTENT_TYPE", ""))
 
 
 def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | None:

@@ -31,6 +31,7 @@ from objstore.s3.operations.multipart import completion, parts, uploads
 from objstore.s3.protocol.errors import S3Error, not_implemented
 from objstore.s3.protocol.target import SUBRESOURCES as SUBRESOURCES
 from objstore.s3.protocol.target import S3Target
+from objstore.s3.website import operations as website
 
 Operation = Callable[[S3Call], Response]
 
@@ -53,13 +54,13 @@ TABLES: tuple[Mapping[tuple[str, str, str], Operation], ...] = (
     completion.OPERATIONS,
     tagging.OPERATIONS,
     unconfigured.OPERATIONS,
+    website.OPERATIONS,
 )
 _OPERATIONS = {route: operation for table in TABLES for route, operation in table.items()}
 
 _REFUSED = {
     "HTTP_X_AMZ_MFA": "multi-factor authentication",
     "HTTP_X_AMZ_RENAME_SOURCE": "RenameObject",
-    "HTTP_X_AMZ_WEBSITE_REDIRECT_LOCATION": "website redirects of objects",
     "HTTP_X_AMZ_WRITE_OFFSET_BYTES": "appending to an object",
     **{
         f"HTTP_X_AMZ_{name}": "object lock"
@@ -106,3 +107,10 @@ def check_headers(environ: Environ) -> None:
         for key in sorted(_REFUSED_KEYS & environ.keys()):
             if environ[key] not in _DISABLED_VALUES:
                 raise not_implemented(_REFUSED[key])
+
+
+def check_owner(call: S3Call) -> None:
+    """Raises S3Error if the bucket does not belong to the account in x-amz-expected-bucket-owner."""
+    expected = call.environ.get("HTTP_X_AMZ_EXPECTED_BUCKET_OWNER")
+    if expected is not None and call.target.bucket is not None and expected != call.owner:
+        raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")

@@ -1,6 +1,7 @@
 """Events reach real brokers, and mc and aws set notification rules."""
 
 import json
+import re
 
 import pytest
 
@@ -10,6 +11,7 @@ from tests.clients.test_first_pages import MC
 from tests.cluster.test_events import KEY, PATIENCE_S, Site
 from tests.support.cluster import until
 from tests.support.events import Webhook, summary
+from tests.support.packages import programs
 
 pytestmark = pytest.mark.long
 
@@ -82,5 +84,14 @@ def test_mc_and_aws_read_and_extend_the_rules_of_each_other(site, tmp_path):
         expected = {("ObjectCreated:Put", "cat.jpg"), ("ObjectRemoved:Delete", "cat.jpg")}
         until(lambda: set(summary(hook.records)) == expected, "both events arrive", PATIENCE_S)
         assert hook.records[0]["s3"]["object"]["size"] == 100
+        shared = mc.output(["share", "upload", "--json", "ours/photos/form.jpg"])
+        fields = dict(re.findall(r"-F (\S+?)=(\S+)", json.loads(shared)["share"]))
+        form = [
+            word for name, value in fields.items() if name != "file" for word in ("--form-string", f"{name}={value}")
+        ]
+        curl = Command(programs({"curl": "curl"})["curl"], {"NO_PROXY": "*"})
+        curl.output(["--fail", *form, "-F", f"file=@{tmp_path / 'cat.jpg'}", f"{site.cluster.endpoint}/photos"])
+        until(lambda: ("ObjectCreated:Post", "form.jpg") in summary(hook.records), "the form's event", PATIENCE_S)
+        assert hook.records[-1]["s3"]["object"]["size"] == 100
         mc.output(["event", "rm", "ours/photos", "--force"])
         assert site.rules("show", "photos")[1] == "the bucket photos has no notification rules\n"
