@@ -158,7 +158,7 @@ def test_refused_and_unmatched_requests_leave_nothing_in_the_queue(world):
     world.nodes.seen.clear()
     world.put(bucket, "out/a.jpg")
     world.put(bucket, "in/a.png")
-    assert not [seen for seen in world.nodes.seen if ".events" in seen[3]]
+    assert not [seen for seen in world.nodes.seen if seen[3].endswith(f"queue-{world.target.name}")]
     world.put(bucket, "in/a.jpg")
     assert world.s3("PUT", bucket, "in/a.jpg", headers={"if-none-match": "*"}).status == 412
     assert world.s3.swift.put(f"{ACCOUNT}/{bucket}/in/a.jpg", {"etag": "0" * 32}, body=b"x").status == 422
