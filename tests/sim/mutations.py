@@ -43,6 +43,7 @@ from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
+from tests.sim import lifecycle
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -240,6 +241,7 @@ def _intents_ignored() -> None:
 MUTATIONS: dict[str, Callable[[], None]] = {
     "events stored later": _events_stored_later,
     "intents ignored": _intents_ignored,
+    **lifecycle.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,
