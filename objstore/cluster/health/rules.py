@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from objstore.consistency.quorum import required_replicas
+from objstore.daemon.event_backlogs import EventBacklog
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address
 
@@ -28,6 +29,8 @@ PENDING_AGE_MAX_S = 600.0
 PENDING_COUNT_MAX = 10_000
 EMPTY_BESIDE = 32
 """An empty drive is reported if another drive has this many partitions. With fewer, it may be empty by chance."""
+EVENT_AGE_MAX_S = 300.0
+"""A restart of a target, or the recovery of an interrupted write, takes less time than this."""
 REPLICATION_AGE_MAX_S = 86_400.0
 RECLAIM_AGE_S = 7 * 86_400.0
 """Tombstones are reclaimed at this age. A drive that has not replicated for longer can resurrect deleted objects."""
@@ -218,6 +221,17 @@ def health_problems(facts: ClusterSnapshot, now_s: float) -> list[HealthProblem]
         *(HealthProblem(ClusterHealth.DEGRADED, "unknown", node, text) for node, text in facts.unknown),
     ]
     return sorted(found, key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
+
+
+def event_problem(node: str, queue: EventBacklog, now_s: float) -> HealthProblem | None:
+    """Returns the problem with the backlog of an event target, to which this node delivers."""
+    age_s = 0.0 if queue.oldest_s is None else now_s - queue.oldest_s
+    is_full = queue.backlog >= queue.limit
+    if not is_full and age_s <= EVENT_AGE_MAX_S:
+        return None
+    text = f"the event target {queue.target} has a {'full ' if is_full else ''}backlog of {queue.backlog}"
+    text += f"; the oldest event has waited {duration(age_s)}" + (f" ({queue.error})" if queue.error else "")
+    return _degraded("events", node, text)
 
 
 def copies_missing(ring: Ring, gone: Collection[int]) -> Counter[int]:

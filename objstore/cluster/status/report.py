@@ -12,8 +12,14 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.diagnosis import RequestImpact, cause_indexes, request_impact
-from objstore.cluster.health.event_targets import event_problem
-from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, HealthProblem, health_problems, overall_health
+from objstore.cluster.health.rules import (
+    ClusterHealth,
+    ClusterSnapshot,
+    HealthProblem,
+    event_problem,
+    health_problems,
+    overall_health,
+)
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency

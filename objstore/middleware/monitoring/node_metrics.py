@@ -190,8 +190,7 @@ def _storage_families(storage: StorageMetricSources) -> Iterator[MetricFamily]:
         yield _one(PENDINGS, known.get("async_pending"))
         stats = known.get("object_updater_stats")
         yield _one(OLDEST_PENDING, stats.get("failures_oldest_timestamp") if isinstance(stats, dict) else None)
-    if storage.kind == "container":
-        yield from _event_families(known)
+    yield from _event_families(known)
     yield from _daemon_families(storage.kind, _recon(storage, recon.DAEMONS))
 
 
