@@ -39,6 +39,7 @@ _BUCKET_ACTIONS = {
         "intelligent-tiering": "GetIntelligentTieringConfiguration", "inventory": "GetInventoryConfiguration",
         "lifecycle": "GetLifecycleConfiguration", "location": "GetBucketLocation", "logging": "GetBucketLogging",
         "metrics": "GetMetricsConfiguration", "notification": "GetBucketNotification",
+        "notification-targets": "GetBucketNotification",
         "object-lock": "GetBucketObjectLockConfiguration", "ownershipControls": "GetBucketOwnershipControls",
         "policy": "GetBucketPolicy", "policyStatus": "GetBucketPolicyStatus",
         "publicAccessBlock": "GetBucketPublicAccessBlock", "replication": "GetReplicationConfiguration",
@@ -49,7 +50,7 @@ _BUCKET_ACTIONS = {
     "HEAD": {"": "ListBucket"},
     "PUT": {
         "": "CreateBucket", "acl": "PutBucketAcl", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",
-        "encryption": "PutEncryptionConfiguration",
+        "encryption": "PutEncryptionConfiguration", "notification": "PutBucketNotification",
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",

@@ -34,6 +34,7 @@ example:
   objstore bucket set blog --public --website      serve it as a website; show prints the address
   objstore bucket show photos
   objstore bucket list
+  objstore bucket events --help                    rules that send events to webhooks and message brokers
   objstore bucket lifecycle --help                 rules that remove old objects, versions and uploads
   objstore bucket remove photos                    remove an empty bucket; --force deletes its contents first
 
