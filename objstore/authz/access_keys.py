@@ -6,7 +6,7 @@ signatures has a method take_access_keys(). config/loader.py connects the two wh
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 from urllib.parse import unquote
@@ -29,12 +29,16 @@ class CredentialSession:
     began_s, until_s: The period of validity, in seconds since 1970.
     name: The session name, or '' if the client gave none.
     policy: The session policy, which narrows the user's permissions. None leaves them unchanged.
+    values: The condition values of a role's session, such as the claims of a web identity.
+    parent: The ID and the fingerprint of the access key that assumed the role, or None.
     """
 
     began_s: int
     until_s: int
     name: str = ""
     policy: AccessPolicy | None = None
+    values: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
+    parent: tuple[str, str] | None = None
 
 
 Identify = Callable[[Environ], None]
@@ -63,6 +67,8 @@ class AccessKey:
     session: CredentialSession | None = None
     has_account: Callable[[str], bool] = field(default=lambda _: True, compare=False)
     """Returns whether the auth filter may have users in an account or group, given its name in ACLs."""
+    is_administrator: bool = False
+    """Whether the key may manage the account's identities without a policy: it is an owner's and does not expire."""
 
 
 class AccessKeys(Protocol):

@@ -2,14 +2,16 @@
 
 An auth filter puts its AUTHORIZE callback into the environ. As in Swift, a pipeline without one allows every request. A
 request that an earlier filter has authorized is not passed to the callback. If a container has S3 access settings, such
-as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py).
+as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py), and so do identity policies.
 """
 
 from __future__ import annotations
 
 from objstore.authz import evaluation as bucket_rules
-from objstore.authz.access_keys import CredentialSession
+from objstore.authz.access_keys import CredentialSession, UserDirectoryUnavailable
 from objstore.authz.bucket_access import BucketAccess, bucket_access
+from objstore.authz.iam.principal import IamPrincipal
+from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import S3Request
 from objstore.authz.policy.actions import SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container
@@ -17,6 +19,7 @@ from objstore.authz.swift_acl import ContainerAcl, parse
 from objstore.core.errors import InvalidName
 from objstore.core.info import ContainerInfo
 from objstore.core.names import text_of
+from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import (
     ACL,
     AUTHORIZE,
@@ -31,7 +34,7 @@ from objstore.http.wsgi.environ import (
     client_path_of,
 )
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.response import Response, page
 
 
 def denial(request: Request, acl: str | None = None, info: ContainerInfo | None = None) -> Response | None:
@@ -47,12 +50,18 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
     if is_preauthorized and (SOURCE in environ or not bucket_rules.is_signed_with_account_key(environ)):
         return None
+    try:
+        principal = None if is_preauthorized else principal_of(environ)
+    except UserDirectoryUnavailable:
+        return _unavailable()
     session: CredentialSession | None = environ.get(SESSION)
     if session is not None and session.policy is not None:
-        refused = bucket_rules.denial_by_session(request, session.policy)
+        refused = bucket_rules.denial_by_session(request, session.policy, principal)
         if refused is not None:
             return refused
     access = _access_settings(environ, info)
+    if principal is not None:
+        return _denial_of_principal(request, principal, access, acl)
     if access is not None:
         evaluation = bucket_rules.Evaluation(request, access)
         # A temporary URL has the rights of the account's owner, except for what the policy denies.
@@ -64,19 +73,48 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     return response
 
 
+def _denial_of_principal(
+    request: Request, principal: IamPrincipal, access: BucketAccess | None, acl: str | None
+) -> Response | None:
+    """Authorizes a caller who has identity policies."""
+    environ = request.environ
+    path = client_path_of(environ)
+    if path is None or path.container is None:
+        refused = bucket_rules.denial_on_account(request, principal, environ[AUTHORIZE])
+    else:
+        refused = bucket_rules.Evaluation(request, access or _NO_SETTINGS, principal).denial(environ[AUTHORIZE], acl)
+    if not principal.is_external:
+        environ[OWNER] = False  # An owner can read the keys of temporary URLs, which no policy confines.
+    return refused
+
+
+def _unavailable() -> Response:
+    return page(HTTPStatus.SERVICE_UNAVAILABLE, "The identity policies of this user could not be read. Try again.")
+
+
 def side_effect_denial(request: Request, acl: str | None) -> Response | None:
     """Authorizes a side effect that is part of another request in the Swift API, but has its own action in S3.
 
-    The request describes the side effect. Containers without S3 access settings keep the Swift API's rule.
+    The request describes the side effect. Without S3 access settings or identity policies, the Swift API's rule holds.
     """
-    return None if _access_settings(request.environ, None) is None else denial(request, acl)
+    try:
+        has_rules = _access_settings(request.environ, None) is not None or principal_of(request.environ) is not None
+    except UserDirectoryUnavailable:
+        return _unavailable()
+    return denial(request, acl) if has_rules else None
 
 
 def policy_denial(request: Request) -> Response | None:
-    """Refuses an action that the system is about to take for a client, if the bucket's policy denies it to that
-    client."""
-    access = _access_settings(request.environ, None) if AUTHORIZE in request.environ else None
-    return None if access is None else bucket_rules.Evaluation(request, access).denial_by_policy()
+    """Refuses an action that the system is about to take for a client, if a policy denies it to that client."""
+    if AUTHORIZE not in request.environ:
+        return None
+    try:
+        access, principal = _access_settings(request.environ, None), principal_of(request.environ)
+    except UserDirectoryUnavailable:
+        return _unavailable()
+    if access is None and principal is None:
+        return None
+    return bucket_rules.Evaluation(request, access or _NO_SETTINGS, principal).denial_by_policy()
 
 
 _NO_SETTINGS = BucketAccess()

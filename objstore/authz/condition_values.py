@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from objstore.authz.access_keys import CredentialSession
+from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.operation import NULL_VERSION_MARK, S3Request, Values
 from objstore.authz.policy.condition_keys import EXISTING_TAG, applies_to
 from objstore.authz.policy.document import ANONYMOUS
@@ -30,6 +31,7 @@ class ConditionValues:
     owner: the account that owns the bucket, as policies name it.
     of_operation: Operation.values.
     stored: returns the stored headers of the object.
+    principal: the caller's identity in IAM, or None if the caller has none.
     """
 
     environ: Environ
@@ -37,9 +39,16 @@ class ConditionValues:
     owner: str
     of_operation: Values
     stored: Callable[[], Mapping[str, str]]
+    principal: IamPrincipal | None = None
 
     def __call__(self, action: str, key: str) -> Sequence[str]:
         """Returns the values of a key. With the action bound, this method is a ConditionLookup."""
+        if self.principal is not None:
+            session: CredentialSession | None = self.environ.get(SESSION)
+            if session is not None and key in session.values:
+                return session.values[key]
+            if key in self.principal.values:
+                return self.principal.values[key]
         read = _READERS.get(key)
         if read is not None:
             value = read(self)

@@ -3,10 +3,13 @@
 Requests of both APIs are evaluated here as an Operation (authz/operation.py). The rules apply in this order:
 
 1. The policy of temporary credentials must allow every permission of the operation.
-2. A Deny in the bucket's policy refuses the operation if it applies to any permission.
-3. The auth filter grants it by the user's rights in the account and by the container's read or write list.
-4. Otherwise each permission needs an Allow in the policy or a grant in the bucket's ACL.
-5. A read can also be granted by the object's own ACL.
+2. A Deny in an identity policy or in the bucket's policy refuses the operation if it applies to any permission.
+3. The caller's permissions boundary must allow every permission. So must the identity policies of an IAM user or a role
+   from another account.
+4. The auth filter grants it by the user's rights in the account and by the container's read or write list.
+5. Otherwise each permission needs an Allow in the bucket's policy, an Allow in an identity policy of the bucket's own
+   account, or a grant in the bucket's ACL.
+6. A read can also be granted by the object's own ACL.
 """
 
 from __future__ import annotations
@@ -25,6 +28,7 @@ from objstore.authz.bucket_access import (
     object_grants,
 )
 from objstore.authz.condition_values import ConditionValues
+from objstore.authz.iam.principal import PRINCIPAL, IamPrincipal
 from objstore.authz.identity import IDENTITY, Identity
 from objstore.authz.operation import GrantedBy, Operation, Permission
 from objstore.authz.policy.actions import (
@@ -35,7 +39,16 @@ from objstore.authz.policy.actions import (
     SWIFT_ACL_ACTIONS,
 )
 from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
-from objstore.authz.reasons import BUCKET_ACL, OBJECT_ACL, POLICY
+from objstore.authz.policy.identity_policy import S3_ARN
+from objstore.authz.reasons import (
+    BOUNDARY,
+    BUCKET_ACL,
+    IDENTITY_POLICY,
+    NO_IDENTITY_POLICY,
+    OBJECT_ACL,
+    POLICY,
+    AccessReason,
+)
 from objstore.authz.request_parser import operation_of
 from objstore.authz.request_parser import visible_container as visible_container
 from objstore.authz.s3_acl import Grants, owner_of
@@ -50,6 +63,9 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 
 _OF_ACCOUNTS = {"GET": "s3:ListAllMyBuckets", "HEAD": "s3:ListAllMyBuckets"}
+_CHANGES_ACCOUNT = "s3:PutAccountMetadata"
+"""The action of a write to an account. S3 has none, so a policy can only deny it with a wildcard."""
+_Statements = tuple[PolicyStatement | None, ...]
 _BY_OWNERS_KEY = ".wsgi."
 """The prefix of the user name that middleware/signed/scope.py sets."""
 _ANY_KEYSTONE_USER = "*:*"
@@ -68,6 +84,9 @@ def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
     """
     if is_signed_with_account_key(environ):
         return (owner,)
+    principal: IamPrincipal | None = environ.get(PRINCIPAL)
+    if principal is not None:
+        return principal.names
     identity: Identity | None = environ.get(IDENTITY)
     if identity is not None:
         project = identity.project_id
@@ -76,14 +95,14 @@ def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
     return tuple(name for name in user.split(",") if name and not name.startswith("."))
 
 
-def denial_by_session(request: Request, policy: AccessPolicy) -> Response | None:
+def denial_by_session(request: Request, policy: AccessPolicy, principal: IamPrincipal | None = None) -> Response | None:
     """Refuses a request with temporary credentials unless their policy allows it."""
     path = client_path_of(request.environ)
     if path is not None and path.container is not None:
-        return Evaluation(request, BucketAccess()).denial_by_session(policy)
+        return Evaluation(request, BucketAccess(), principal).denial_by_session(policy)
     owner = owner_of(path.account or "") if path is not None else ""
     names, action = names_of(request.environ, owner), _OF_ACCOUNTS.get(request.method, "")
-    values = ConditionValues(request.environ, names, owner, {}, dict)
+    values = ConditionValues(request.environ, names, owner, {}, dict, principal)
     return (
         None
         if policy.verdict(PolicyRequest(frozenset(names), action, "", partial(values, action)))
@@ -91,14 +110,52 @@ def denial_by_session(request: Request, policy: AccessPolicy) -> Response | None
     )
 
 
+def denial_on_account(request: Request, principal: IamPrincipal, authorize: Authorize) -> Response | None:
+    """Authorizes a request on an account itself, for a caller who has identity policies."""
+    environ, path = request.environ, client_path_of(request.environ)
+    account = (path.account if path is not None else None) or ""
+    action = _OF_ACCOUNTS.get(request.method, _CHANGES_ACCOUNT)
+    values = ConditionValues(environ, principal.names, owner_of(account), {}, dict, principal)
+    asked = PolicyRequest(frozenset(principal.names), action, S3_ARN, partial(values, action))
+    statement = principal.decisive(asked)
+    reason = _identity_refusal(principal, account, [(asked, Permission(action), statement)])
+    if reason is not None:
+        environ[ACCESS_REASON] = reason
+        return _forbidden(request)
+    environ[ACL] = None
+    denied = authorize(request)
+    if denied is None or statement is None or account != principal.account or request.method not in _OF_ACCOUNTS:
+        return denied
+    environ[ACCESS_REASON] = (IDENTITY_POLICY, (statement.name,))
+    return None
+
+
+def _identity_refusal(
+    principal: IamPrincipal, account: str, judged: list[tuple[PolicyRequest, Permission, PolicyStatement | None]]
+) -> AccessReason | None:
+    """Returns the reason for which identity policies refuse a request, whatever else may grant it.
+
+    judged: For each permission, its request and the result of IamPrincipal.decisive().
+    """
+    denying = _denying(statement for _, _, statement in judged)
+    if denying is not None:
+        return IDENTITY_POLICY, (denying.name,)
+    missing = [asked for asked, each, found in judged if found is None and each.granted_by is not GrantedBy.DEFAULT]
+    if principal.boundary is not None:
+        beyond = [asked.action for asked in missing if not principal.boundary.verdict(asked)]
+        if beyond:
+            return BOUNDARY, beyond
+    return NO_IDENTITY_POLICY if missing and not principal.is_external and account != principal.account else None
+
+
 class _Unavailable(Exception):
     """The object's tags or ACL could not be read."""
 
 
 class Evaluation:
-    """The evaluation of one request against the access settings of its bucket."""
+    """The evaluation of one request against the access settings of its bucket and the caller's identity policies."""
 
-    def __init__(self, request: Request, access: BucketAccess) -> None:
+    def __init__(self, request: Request, access: BucketAccess, principal: IamPrincipal | None = None) -> None:
         environ = request.environ
         self._request = request
         self._access = access
@@ -110,7 +167,13 @@ class Evaluation:
         self._names = frozenset(names)
         # An ACL's grants to the owner are for the account's administrators, whom the auth filter admits.
         self._grantees = self._names - {self._owner}
-        self._values = ConditionValues(environ, names, self._owner, self._operation.values, self._object_headers)
+        self._principal = principal
+        self._values = ConditionValues(
+            environ, names, self._owner, self._operation.values, self._object_headers, principal
+        )
+        is_own = principal is not None and principal.account == self._operation.account
+        self._is_own_principal = is_own
+        self._delegating = names[0] if is_own and principal is not None and not principal.is_external else ""
 
     def denial(self, authorize: Authorize, acl: str | None) -> Response | None:
         """Applies all rules of the bucket. acl: the container's read or write list, whichever the request needs."""
@@ -120,9 +183,10 @@ class Evaluation:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
     def denial_by_policy(self) -> Response | None:
-        """Applies only the policy's Deny statements, for a request that is authorized otherwise."""
+        """Applies only the Deny statements of policies, for a request that is authorized otherwise."""
         try:
-            return None if _denying(self._decisive(self._access.policy)) is None else _forbidden(self._request)
+            statements = [*self._decisive(self._access.policy), *(each for _, _, each in self._by_identity())]
+            return None if _denying(statements) is None else _forbidden(self._request)
         except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
@@ -139,6 +203,12 @@ class Evaluation:
         """Implements denial(). Raises _Unavailable."""
         environ = self._request.environ
         environ[OWNER] = False
+        judged = self._by_identity()
+        if self._principal is not None:
+            reason = _identity_refusal(self._principal, self._operation.account, judged)
+            if reason is not None:
+                environ[ACCESS_REASON] = reason
+                return _forbidden(self._request)
         statements = self._decisive(self._access.policy)
         denying = _denying(statements)
         if denying is not None and not POLICY_ACTIONS.issuperset(self._actions):
@@ -152,7 +222,20 @@ class Evaluation:
             denied = _forbidden(self._request)
         if denying is not None:
             return denied
-        return None if self._is_granted(statements) else self._object_denial(denied)
+        allowing = tuple(each for _, _, each in judged) if self._is_own_principal else ()
+        return None if self._is_granted(statements, allowing) else self._object_denial(denied)
+
+    # Identity policies
+
+    def _by_identity(self) -> list[tuple[PolicyRequest, Permission, PolicyStatement | None]]:
+        """Evaluates each permission against the caller's identity policies, if it has any. Raises _Unavailable."""
+        if self._principal is None:
+            return []
+        arn, judged = S3_ARN + self._operation.resource, []
+        for each in self._permissions():
+            asked = PolicyRequest(self._names, each.action, arn, partial(self._values, each.action))
+            judged.append((asked, each, self._principal.decisive(asked)))
+        return judged
 
     # The policy
 
@@ -178,7 +261,9 @@ class Evaluation:
         if policy is None:
             return None
         return policy.decisive(
-            PolicyRequest(self._names, action, resource, partial(values, action), self._is_administrator)
+            PolicyRequest(
+                self._names, action, resource, partial(values, action), self._is_administrator, self._delegating
+            )
         )
 
     def _is_administrator(self) -> bool:
@@ -198,16 +283,20 @@ class Evaluation:
 
     # Grants
 
-    def _is_granted(self, statements: tuple[PolicyStatement | None, ...]) -> bool:
-        """Returns whether the policy or the bucket's ACL grants each permission. None of the statements is a Deny."""
+    def _is_granted(self, statements: _Statements, of_identity: _Statements) -> bool:
+        """Returns whether a policy or the bucket's ACL grants each permission. None of the statements is a Deny."""
         permissions = self._permissions()
         if any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in permissions):
             return False
         if not self._policy_is_usable():
             statements = (None,) * len(permissions)
+        of_bucket = statements
+        if of_identity:
+            statements = tuple(own or other for own, other in zip(of_identity, of_bucket, strict=True))
         missing = self._unallowed(statements)
         if not missing:
-            self._request.environ[ACCESS_REASON] = (POLICY, [each.name for each in statements if each is not None])
+            kind, deciding = (IDENTITY_POLICY, of_identity) if any(of_identity) else (POLICY, of_bucket)
+            self._request.environ[ACCESS_REASON] = (kind, [each.name for each in deciding if each is not None])
             return True
         grants = self._access.effective(self._access.acl)
         needed = [
@@ -247,6 +336,14 @@ class Evaluation:
         prefix."""
         values = replace(self._values, of_operation={"s3:prefix": (self._operation.key or "",)})
         statement = self._decisive_of(self._access.policy, "s3:ListBucket", self._operation.bucket, values)
+        if self._principal is not None and (statement is None or statement.allows):
+            arn, permission = S3_ARN + self._operation.bucket, Permission("s3:ListBucket")
+            asked = PolicyRequest(self._names, permission.action, arn, partial(values, permission.action))
+            own = self._principal.decisive(asked)
+            if _identity_refusal(self._principal, self._operation.account, [(asked, permission, own)]) is not None:
+                return False
+            if own is not None and self._is_own_principal:
+                return True
         if statement is not None:
             return statement.allows and self._policy_is_usable()
         grants = self._access.effective(self._access.acl)

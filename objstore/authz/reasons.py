@@ -20,6 +20,8 @@ ACCOUNT_ADMIN, ACCOUNT_READ_WRITE, ACCOUNT_READ_ONLY = "account_admin", "account
 CONTAINER_LIST = "container_list"
 USER_GRANT = "user_grant"
 POLICY = "policy"
+IDENTITY_POLICY, BOUNDARY = "identity_policy", "permissions_boundary"
+NO_IDENTITY_POLICY: AccessReason = ("no_identity_policy", ())
 BUCKET_ACL, OBJECT_ACL = "bucket_acl", "object_acl"
 PUBLIC_ACCESS_BLOCK = "public_access_block"
 
@@ -36,6 +38,9 @@ _TEXTS = {
     CONTAINER_LIST: "the container's ACL: {}",
     USER_GRANT: "the user's own rights: {}",
     POLICY: "the bucket's policy: {}",
+    IDENTITY_POLICY: "the identity policy {}",
+    BOUNDARY: "the permissions boundary does not allow {}",
+    "no_identity_policy": "no identity policy allows it, which access to another account requires",
     BUCKET_ACL: "the bucket's ACL: {}",
     OBJECT_ACL: "the object's own ACL: {}",
     PUBLIC_ACCESS_BLOCK: "public access is blocked: {}",

@@ -17,6 +17,7 @@ from functools import lru_cache
 
 from objstore.authz import swift_acl
 from objstore.authz.policy.actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
+from objstore.authz.policy.document import ROLE_MARK
 
 ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY = "AllUsers", "AuthenticatedUsers", "LogDelivery"
 GROUPS = frozenset({ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY})
@@ -165,6 +166,8 @@ def stored_grants(text: str) -> Grants | None:
 def arn_of(user: str, kind: str = "user") -> str:
     """Returns the ARN of a user who is given as account:user."""
     account, _, name = user.partition(":")
+    if name.startswith(ROLE_MARK):
+        kind, name = "role", name.removeprefix(ROLE_MARK)
     return f"arn:aws:iam::{account}:{kind}/{name}"
 
 

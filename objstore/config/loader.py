@@ -23,8 +23,8 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
 
     Applications and filters can define these optional hooks:
 
-    - take_access_keys(): A filter receives the `access_keys` attributes of the filters inside it. An application
-      receives those of all filters.
+    - take_access_keys(): A filter receives the `access_keys` attributes of the filters and the application inside it.
+      An application receives all of them.
     - stands_behind(filters): The application receives the names in `filters`, if the caller has given them.
     - at_the_edge(pipeline): The application receives the finished pipeline and returns the callable for the server, so
       that it can put its services in front of its own filters. This hook is called last.
@@ -36,7 +36,7 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
         return context.create()
     innermost = context.app_context.create()
     pipeline = innermost
-    access_keys: list[Any] = []
+    access_keys: list[Any] = [innermost.access_keys] if hasattr(innermost, "access_keys") else []
     for filter_context in reversed(context.filter_contexts):
         pipeline = filter_context.create()(pipeline)
         if hasattr(pipeline, "access_keys"):

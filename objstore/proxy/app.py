@@ -14,6 +14,7 @@ from typing import Any
 
 from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys
 from objstore.authz.check import denial, is_owner
+from objstore.authz.iam.service import IDENTITIES
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import Cluster, load_cluster
 from objstore.config.errors import ConfigError, with_location
@@ -60,6 +61,7 @@ from objstore.proxy.handlers.cors import ClusterCorsRules, ContainerCorsRules
 from objstore.proxy.handlers.object_read import ObjectReads
 from objstore.proxy.handlers.object_write import ObjectWrites
 from objstore.proxy.headers import ignore_owner_headers
+from objstore.proxy.identities.service import StoredIdentities
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.missing_filters import MissingFilters
 from objstore.proxy.readiness.service import ClusterReadiness
@@ -85,6 +87,7 @@ class ProxyApp:
         self.infos = InfoCache(services)
         self._deletions = DeferredDeletions(services)
         self._bucket_names = ClaimedNames(services, self.infos)
+        self.access_keys = StoredIdentities(services, self.infos, self)
         self._cors = ClusterCorsRules(
             self._settings.cors_allow_origin,
             tuple(map(str.lower, self._settings.cors_expose_headers)),
@@ -150,11 +153,14 @@ class ProxyApp:
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
         """Receives the access keys of all auth filters while a client pipeline is built."""
-        self._reports.users = CombinedAccessKeys(sources)
+        of_filters = [each for each in sources if each is not self.access_keys]
+        self.access_keys.external_users = CombinedAccessKeys(of_filters)
+        self._reports.users = CombinedAccessKeys([*of_filters, self.access_keys] if of_filters else ())
 
     def at_the_edge(self, pipeline: WSGIApp) -> WSGIApp:
         """Wraps the pipeline so that the proxy's services are in every environ before the first filter runs."""
         infos, deletions, names = self.infos, self._deletions, self._bucket_names
+        identities = self.access_keys
         collector = self._collector if self._collects else None
         readiness = ClusterReadiness(self._services)
         for_accounts = ContainerCorsRules.of(self._cors, {})
@@ -164,6 +170,7 @@ class ProxyApp:
             environ[INFO] = infos
             environ[DELETIONS] = deletions
             environ[BUCKET_NAMES] = names
+            environ[IDENTITIES] = identities
             environ[READINESS] = readiness
             if collector is not None:
                 environ[SMALL_OBJECTS] = collector

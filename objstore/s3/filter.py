@@ -24,6 +24,8 @@ from objstore.runtime.clock import Clock, SystemClock
 from objstore.s3.auth.authentication import Authentication, payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
+from objstore.s3.iam.endpoint import is_signed_iam_request
+from objstore.s3.iam.front import IamFront
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import preflight, with_cors_headers
 from objstore.s3.protocol.errors import S3Error
@@ -48,6 +50,7 @@ class S3:
         self._settings = settings
         self._clock = clock or SystemClock()
         self._domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
+        self._iam = IamFront(app, settings, self._clock)
         self.take_access_keys(())
 
     def take_access_keys(self, sources: Sequence[AccessKeys]) -> None:
@@ -62,7 +65,10 @@ class S3:
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
         if name is None:
-            return self._swift_app(environ, start_response)
+            if environ["PATH_INFO"] == "/" and bucket is None and _is_unsigned_sts_request(environ):
+                return self._serve(environ, start_response, None)
+            response = self._iam.intercept(environ, self._authentication)
+            return (self._swift_app if response is None else response)(environ, start_response)
         names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
         # With domain_remap the host may name an account, and the path one of its containers that is a bucket as well.
         may_be_remapped = capabilities.is_registered("domain_remap")
@@ -116,8 +122,11 @@ class S3:
 
     def _execute(self, environ: Environ, bucket: str | None) -> Response:
         """Authenticates the request and runs its operation. Raises S3Error."""
-        if sts.is_sts_request(environ):
-            return sts.respond(environ, self._authentication, self._clock.now().seconds)
+        if environ["PATH_INFO"] == "/" and environ["REQUEST_METHOD"] == "POST":
+            if is_signed_iam_request(environ):
+                return self._iam.endpoint.respond_to_signed(environ, self._authentication, self._clock.now().seconds)
+            if sts.is_sts_request(environ) or (bucket is None and _is_unsigned_sts_request(environ)):
+                return sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
         target = target_of(environ["PATH_INFO"], bucket)
         query = query_of(environ).values
         signed = None
@@ -136,6 +145,11 @@ class S3:
         if expected is not None and target.bucket is not None and expected != call.owner:
             raise S3Error("AccessDenied", f"The bucket is not owned by {expected[:80]!r}.")
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
+
+
+def _is_unsigned_sts_request(environ: Environ) -> bool:
+    has_credentials = is_signed(environ) or any(key in environ for key in _SWIFT_HEADERS)
+    return environ["REQUEST_METHOD"] == "POST" and not has_credentials and sts.is_unsigned_sts_request(environ)
 
 
 def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | None:

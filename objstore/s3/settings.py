@@ -6,10 +6,20 @@ from dataclasses import dataclass
 from typing import Literal
 
 from objstore.config.settings import Settings, SettingType, boolean, names, number, setting, text
+from objstore.http.client.service_url import parse_url
 
 
 def _urls_or_boolean(value: str) -> bool | Literal["urls"]:
     return "urls" if value.lower() == "urls" else bool(boolean.parse(value))
+
+
+def _issuers(value: str) -> tuple[str, ...]:
+    found = tuple(value.replace(",", " ").split())
+    for issuer in found:
+        url = parse_url(issuer)
+        if "?" in issuer or (url.scheme != "https" and url.host not in ("localhost", "127.0.0.1", "::1")):
+            raise ValueError("an issuer has no query, and uses https unless it is on this machine")
+    return found
 
 
 @dataclass(frozen=True)
@@ -47,6 +57,15 @@ class S3Settings(Settings):
         boolean,
         "Whether to accept customer-provided encryption keys (SSE-C) over plain HTTP from other machines. They are "
         "always accepted over HTTPS and from loopback addresses.",
+    )
+    openid_issuers: tuple[str, ...] = setting(
+        "",
+        SettingType(_issuers, "URLs separated by commas"),
+        "The OpenID Connect issuers that accounts may trust for AssumeRoleWithWebIdentity, such as "
+        "https://login.example.com/realms/main. The proxy fetches signing keys from these issuers only.",
+    )
+    openid_ca_file: str = setting(
+        "", text, "A PEM file with the certificate authorities of `openid_issuers`. The default is the system's."
     )
     min_segment_size: int = setting(
         "5242880",

@@ -68,6 +68,16 @@ def policy_for(random, bucket, user, needs):
     return {"Version": "2012-10-17", "Statement": statements}
 
 
+def identity_statements(random, bucket, user, needs):
+    """The statements of an identity policy. They concern only this bucket."""
+    itself = f"arn:aws:s3:::{bucket}"
+    return [
+        {name: value for name, value in each.items() if name not in ("Principal", "NotPrincipal", "NotResource")}
+        | {"Resource": each.get("Resource", [itself, f"{itself}/secret/*"])}
+        for each in policy_for(random, bucket, user, needs)["Statement"]
+    ]
+
+
 def keys_of(condition):
     return {key for keys in condition.values() for key in keys}
 

@@ -1,4 +1,4 @@
-"""A reference evaluator for bucket policies, written from AWS's documentation. It imports nothing from objstore.
+"""A reference evaluator for policies, written from AWS's documentation. It imports nothing from objstore.
 
 It handles the policies that policies.py generates, and prefers being obvious to being fast or complete.
 """
@@ -8,7 +8,9 @@ import re
 from dataclasses import dataclass, field
 
 BUCKET_ACCOUNT = "main"
-ADMINISTRATORS = {"main:owner", "alt:owner"}
+ADMINISTRATORS = {"main:owner", "main:second", "alt:owner"}
+IAM_USERS = ("main:app", "alt:app")
+"""The users who exist only in IAM. All others are users of the ini file, who may have identity policies too."""
 
 
 @dataclass(frozen=True)
@@ -22,17 +24,37 @@ class Need:
     is_grantable: bool = True
 
 
-def is_allowed(policy, user, address, needs):
-    """Whether a user (None: anonymous) may perform an operation that has these needs."""
+def is_allowed(policy, user, address, needs, identity=(), boundary=None):
+    """Whether a user (None: anonymous) may perform an operation that has these needs.
+
+    identity, boundary: The statements of the user's identity policies and of the user's permissions boundary.
+    """
+    is_own = user is not None and user.startswith(f"{BUCKET_ACCOUNT}:")
     for need in needs:
         context = caller_context(user, address) | need.context
-        effects = {each["Effect"] for each in policy["Statement"] if applies(each, user, need, context)}
-        if "Deny" in effects:
+        of_bucket = [each for each in policy["Statement"] if applies(each, user, need, context)]
+        own = effects_of(identity, user, need, context)
+        limits = {"Allow"} if boundary is None else effects_of(boundary, user, need, context)
+        if "Deny" in own | {each["Effect"] for each in of_bucket} or limits != {"Allow"}:
             return False
-        is_owner = user in ADMINISTRATORS and user.startswith(f"{BUCKET_ACCOUNT}:")
-        if not is_owner and not ("Allow" in effects and need.is_grantable):
+        if user not in IAM_USERS:
+            is_granted = bool(of_bucket) or (is_own and bool(own))
+        elif is_own:
+            # A statement for the whole account only delegates the decision to that account's identity policies.
+            is_granted = bool(own) or any(names_user(each, user) for each in of_bucket)
+        else:
+            is_granted = bool(own) and bool(of_bucket)
+        if not (is_own and user in ADMINISTRATORS) and not (is_granted and need.is_grantable):
             return False
     return True
+
+
+def effects_of(statements, user, need, context):
+    return {each["Effect"] for each in statements if applies(each | {"Principal": "*"}, user, need, context)}
+
+
+def names_user(statement, user):
+    return statement["Principal"] == "*" or arn(user) in statement["Principal"]["AWS"]
 
 
 def caller_context(user, address):

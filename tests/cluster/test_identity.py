@@ -5,9 +5,11 @@ import urllib.request
 
 import pytest
 
+from tests.s3.client import Client
 from tests.support.cluster import Cluster
 from tests.support.directory import GROUPS, OPTIONS, SERVICE, person, running_directory
 from tests.support.directory import SERVICE_PASSWORD as BIND_PASSWORD
+from tests.support.iam import Result, deny, form, policy
 from tests.support.keystone import SERVICE_PASSWORD, keystone_process
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -94,3 +96,42 @@ def test_users_of_both_services_keep_what_is_theirs(cluster, services):
     logs = cluster.logs()
     for secret in ("planted", alice[20:], bob[20:], ann[20:]):
         assert secret not in logs
+
+
+def iam(cluster, token, account, action, **parameters):
+    status, _, body = ask(cluster, "POST", f"/v1/{account}?iam", token, form(action, **parameters))
+    assert status == 200, body
+    return Result(status, body)
+
+
+def test_identity_policies_apply_to_the_users_of_both_services(cluster, services):
+    alice = keystone_token(services[0], "alice", ALICE, "p1")
+    ann = ask(cluster, "GET", "/auth/v1.0", **{"X-Auth-User": "team:ann", "X-Auth-Key": ANN})[1]["x-auth-token"]
+    document = policy(deny("s3:PutObject", "arn:aws:s3:::guarded/${aws:username}"))
+    for token, account, name in ((alice, "AUTH_p1-id", "alice-id"), (ann, "LDAP_team", "ann")):
+        assert ask(cluster, "PUT", f"/v1/{account}/guarded", token)[0] == 201
+        iam(cluster, token, account, "CreateUser", UserName=name)
+        iam(cluster, token, account, "PutUserPolicy", UserName=name, PolicyName="own", PolicyDocument=document)
+        assert ask(cluster, "PUT", f"/v1/{account}/guarded/{name}", token)[0] == 403
+        assert ask(cluster, "PUT", f"/v1/{account}/guarded/other", token)[0] == 201
+    assert ask(cluster, "POST", "/v1/LDAP_team?iam", alice, form("ListUsers"))[0] == 403
+
+
+def test_a_keystone_role_selects_an_external_group_and_a_project_issues_s3_keys(cluster, services):
+    bob, account = keystone_token(services[0], "bob", "planted-bobs-password", "p2"), "AUTH_p2-id"
+    assert ask(cluster, "PUT", f"/v1/{account}/of-project", bob)[0] == 201
+    iam(cluster, bob, account, "CreateGroup", GroupName="admin", Path="/external/")
+    iam(
+        cluster,
+        bob,
+        account,
+        "PutGroupPolicy",
+        GroupName="admin",
+        PolicyName="a",
+        PolicyDocument=policy(deny("s3:Del*")),
+    )
+    assert ask(cluster, "DELETE", f"/v1/{account}/of-project", bob)[0] == 403
+    iam(cluster, bob, account, "CreateUser", UserName="app")
+    iam(cluster, bob, account, "AttachUserPolicy", UserName="app", PolicyArn="arn:aws:iam::aws:policy/ReadOnlyAccess")
+    app = Client(cluster.address, iam(cluster, bob, account, "CreateAccessKey", UserName="app").signer)
+    assert (app.get("/of-project").status, app.put("/of-project/a", b"x").status) == (200, 403)

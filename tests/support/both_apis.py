@@ -55,6 +55,7 @@ class Site(ProxyClient):
     """A client of the pipeline. The `who` argument of its methods is account:user, or None for an anonymous client.
 
     address: The client's address.
+    iam_keys: The Signer of each account:user who is an IAM user.
     system: A client below the auth filter and the gatekeeper. It bypasses all rules and sees system metadata.
     """
 
@@ -66,10 +67,12 @@ class Site(ProxyClient):
         )
         swift = ListingFormats(Bulk(Tempurl(auth, TempurlSettings()), BulkSettings(), 1 << 30))
         s3 = S3(swift, parsed(S3Settings, **settings))
-        s3.take_access_keys([auth.access_keys])
+        s3.take_access_keys([proxy.app.access_keys, auth.access_keys])
+        proxy.app.take_access_keys([auth.access_keys])
         super().__init__(proxy.app.at_the_edge(Gatekeeper(s3, GatekeeperSettings())))
         self.system = ProxyClient(proxy.app.at_the_edge(app))
         self.address = "127.0.0.1"
+        self.iam_keys = {}
         self._tokens = {}
 
     def request(self, method, path, headers=(), body=b"", query="", chunks=None, environ=()):
@@ -80,7 +83,7 @@ class Site(ProxyClient):
         """Sends an S3 request. Headers are given as x_amz_acl="private". `who` may also be a Signer."""
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         if who is not None:
-            signer = who if isinstance(who, Signer) else Signer(who, "secret")
+            signer = who if isinstance(who, Signer) else self._signer(who)
             named |= signer.header(method, target, {"host": HOST, **named}, sha256(body), time.time())
         path, _, query = target.partition("?")
         return self.request(method, unquote(path, encoding="latin-1"), {"host": HOST, **named}, body, query)
@@ -92,9 +95,12 @@ class Site(ProxyClient):
             named["x-auth-token"] = self._token(who)
         return self.request(method, f"/v1/AUTH_main{path}", {"host": HOST, **named}, body, query)
 
+    def _signer(self, who):
+        return self.iam_keys.get(who) or Signer(who, "secret")
+
     def _token(self, who):
         if who not in self._tokens:
-            login = {"x-auth-user": who, "x-auth-key": "secret"}
+            login = {"x-auth-user": self._signer(who).access, "x-auth-key": self._signer(who).secret}
             self._tokens[who] = self.get("/auth/v1.0", login).headers["x-auth-token"]
         return self._tokens[who]
 

@@ -34,6 +34,7 @@ FENCED = {
     "google_crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
     "ldap3": "middleware/auth/ldap/connection.py",
+    "jwt": "s3/iam/openid.py",
     "dns": "runtime/net/dns_query.py",
     "mimetypes": "runtime/media_types.py",
     "prometheus_client": "runtime/telemetry/exposition.py",

@@ -15,6 +15,7 @@ from objstore.authz.policy.actions import OBJECT_ACTIONS
 
 REQUEST_TAG, EXISTING_TAG = "s3:requestobjecttag/", "s3:existingobjecttag/"
 """Prefixes that are followed by the key of a tag."""
+PRINCIPAL_TAG = "aws:principaltag/"
 REQUEST_TAG_KEYS = "s3:requestobjecttagkeys"
 COPY_SOURCE = "s3:x-amz-copy-source"
 
@@ -62,7 +63,7 @@ _AWS_ONLY = frozenset(
     {
         "aws:calledvia", "aws:calledviafirst", "aws:calledvialast", "aws:federatedprovider", "aws:multifactorauthage",
         "aws:principalorgid", "aws:principalorgpaths", "aws:principalservicename", "aws:principalservicenameslist",
-        "aws:principaltag/", "aws:requesttag/", "aws:resourceorgid", "aws:resourceorgpaths", "aws:resourcetag/",
+        "aws:requesttag/", "aws:resourceorgid", "aws:resourceorgpaths", "aws:resourcetag/",
         "aws:sourceaccount", "aws:sourcearn", "aws:sourceidentity", "aws:sourceorgid", "aws:sourceorgpaths",
         "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpcarn", "aws:sourcevpce", "aws:vpcsourceip",
         "s3:accessgrantsinstancearn", "s3:accesspointnetworkorigin", "s3:dataaccesspointaccount",
@@ -75,12 +76,12 @@ _AWS_ONLY = frozenset(
 def is_known(key: str) -> bool:
     """Returns whether a policy may use the key."""
     family = _family(key)
-    return family in OF_EVERY_ACTION or family in OF_SOME_ACTIONS or family in _AWS_ONLY
+    return family in OF_EVERY_ACTION or family in OF_SOME_ACTIONS or family in _AWS_ONLY or family == PRINCIPAL_TAG
 
 
 def applies_to(key: str, action: str) -> bool:
     """Returns whether a request for the action can have a value for the key."""
-    return key in OF_EVERY_ACTION or action in OF_SOME_ACTIONS.get(_family(key), ())
+    return key in OF_EVERY_ACTION or key.startswith(PRINCIPAL_TAG) or action in OF_SOME_ACTIONS.get(_family(key), ())
 
 
 def _family(key: str) -> str:

@@ -22,6 +22,7 @@ from objstore.authz.policy.condition_keys import (
     EXISTING_TAG,
     OF_EVERY_ACTION,
     OF_SOME_ACTIONS,
+    PRINCIPAL_TAG,
     REQUEST_TAG,
     is_known,
 )
@@ -41,6 +42,20 @@ VARIABLE_KEYS = frozenset(key for key in (*OF_EVERY_ACTION, *OF_SOME_ACTIONS) if
 }
 """The keys that may be used as policy variables."""
 
+
+def is_variable(name: str) -> bool:
+    return name in VARIABLE_KEYS or (name.startswith(PRINCIPAL_TAG) and "," not in name)
+
+
+@dataclass(frozen=True, slots=True)
+class ConditionKeys:
+    """The lower-case keys that one kind of policy may use in conditions and as variables."""
+
+    is_key: Callable[[str], bool]
+    is_variable: Callable[[str], bool]
+
+
+_OF_S3 = ConditionKeys(is_known, is_variable)
 Compare = Callable[[Any, Any], bool]
 Read = Callable[[str], Any]
 """Converts a text to the form that Compare takes. Raises ValueError."""
@@ -109,12 +124,12 @@ def single_valued(facts: ConditionLookup) -> VariableLookup:
     return fact
 
 
-def read_conditions(content: object) -> tuple[PolicyCondition, ...]:
+def read_conditions(content: object, keys: ConditionKeys = _OF_S3) -> tuple[PolicyCondition, ...]:
     """Parses the Condition element of a statement. Raises BadRequest."""
     if not isinstance(content, Mapping):
         raise BadRequest("Condition must be an object.")
     return tuple(
-        _condition(name, key, values)
+        _condition(name, key, values, keys)
         for name, demands in content.items()
         for key, values in _keys_of_operator(name, demands).items()
     )
@@ -126,7 +141,7 @@ def _keys_of_operator(name: str, demands: object) -> Mapping[str, object]:
     return demands
 
 
-def _condition(name: str, key: str, values: object) -> PolicyCondition:
+def _condition(name: str, key: str, values: object, keys: ConditionKeys) -> PolicyCondition:
     each, colon, bare = name.rpartition(":")
     quantifier = {"": "", "foranyvalue": "any", "forallvalues": "all"}.get(each.lower())
     lower = bare.lower()
@@ -135,7 +150,7 @@ def _condition(name: str, key: str, values: object) -> PolicyCondition:
     if quantifier is None or operator is None or (operator is _NULL and (may_be_absent or colon)):
         raise BadRequest(f"Invalid Condition type: {name[:64]}")
     known = key.lower()
-    _check_key(known, key)
+    _check_key(known, key, keys)
     texts = values if isinstance(values, list) else [values]
     wanted = []
     for value in texts:
@@ -150,21 +165,21 @@ def _condition(name: str, key: str, values: object) -> PolicyCondition:
         except ValueError:
             raise BadRequest(f"{text[:64]!r} is not a valid value for {name[:64]}.") from None
         if operator.takes_variables:
-            check_variables(text)
+            check_variables(text, keys)
     return PolicyCondition(operator, known, tuple(wanted), quantifier, may_be_absent)
 
 
-def _check_key(known: str, shown: str) -> None:
+def _check_key(known: str, shown: str, keys: ConditionKeys) -> None:
     # An earlier release stored header keys without their prefix. Such a policy stays readable, but read_policy()
     # refuses a new one.
-    if not is_known(known) and known not in CONDITION_HEADERS:
+    if not keys.is_key(known) and known not in CONDITION_HEADERS:
         raise BadRequest(f"Policy has an invalid or unsupported condition key: {shown[:64]}")
 
 
-def check_variables(text: str) -> None:
+def check_variables(text: str, keys: ConditionKeys = _OF_S3) -> None:
     """Raises BadRequest if the text uses a policy variable that no request has."""
     for name in variables(text):
-        if name not in VARIABLE_KEYS:
+        if not keys.is_variable(name):
             raise BadRequest(f"The policy variable {name[:64]!r} is not supported.")
 
 

@@ -8,7 +8,8 @@ conditions. An applicable Deny always wins. If no statement applies, the ACLs de
 
 A session policy limits temporary credentials to what it allows. It has no principals and may name any bucket.
 
-A principal is an account (arn:aws:iam::test:root, or its id), one of its users (arn:aws:iam::test:user/ann), or `*`.
+A principal is an account (arn:aws:iam::test:root, or its id), one of its users (arn:aws:iam::test:user/ann) or roles
+(arn:aws:iam::test:role/backup), or `*`.
 
 Source: docs.aws.amazon.com/AmazonS3/latest/userguide/access-policy-language-overview.html
 """
@@ -38,10 +39,12 @@ from objstore.core.errors import BadRequest
 POLICY_BYTES_MAX = 20_480
 _VERSIONS = ("2008-10-17", "2012-10-17")
 _ELEMENTS = frozenset({"Version", "Id", "Statement"})
-_STATEMENT_FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
+STATEMENT_FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
 _PRINCIPAL_FIELDS = frozenset({"Principal", "NotPrincipal"})
 _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
-_ROLE_ARN = re.compile(r":(?:assumed-)?role/")
+_SESSION_ARN = ":assumed-role/"
+ROLE_MARK = ":role/"
+"""What distinguishes a role's name from a user's: the role backup of the account test is `test::role/backup`."""
 _S3_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:s3:[^:]*:[^:]*:(.+)", re.DOTALL)
 _ANY_PRINCIPAL = "*"
 _ACTIONS = OBJECT_ACTIONS | BUCKET_ACTIONS | ACCOUNT_ACTIONS
@@ -72,6 +75,7 @@ class PolicyRequest:
     resource: `bucket` or `bucket/key`, or '' for an action that concerns no bucket.
     facts: Returns the values of a condition key.
     is_administrator: Returns whether the caller administers the caller's own account.
+    delegating: An account name through which no Allow applies, because identity policies decide for that account.
     """
 
     names: frozenset[str]
@@ -79,10 +83,11 @@ class PolicyRequest:
     resource: str
     facts: ConditionLookup
     is_administrator: Callable[[], bool] = lambda: False
+    delegating: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class _Patterns:
+class PolicyPatterns:
     """The patterns of an Action or Resource element. One must match, or none if the element is inverted by Not…."""
 
     patterns: tuple[str, ...]
@@ -104,8 +109,8 @@ class PolicyStatement:
     allows: bool
     principals: frozenset[str]
     is_for_others: bool
-    actions: _Patterns
-    resources: _Patterns
+    actions: PolicyPatterns
+    resources: PolicyPatterns
     conditions: tuple[PolicyCondition, ...]
     unmatched: tuple[str, ...] = ()
 
@@ -126,7 +131,7 @@ class PolicyStatement:
             return not self.is_for_others
         named = self.principals & request.names
         if not self.is_for_others:
-            return bool(named)
+            return bool(named) and not (self.allows and named == {request.delegating})
         accounts = {name.partition(":")[0] for name in request.names if ":" in name}
         if not named or named - accounts:
             return not named
@@ -169,7 +174,7 @@ class AccessPolicy:
         return any(each.is_public for each in self.statements)
 
 
-_ANYTHING = _Patterns(("*",), is_inverted=False)
+_ANYTHING = PolicyPatterns(("*",), is_inverted=False)
 UNREADABLE = AccessPolicy(
     (PolicyStatement("cannot be read", False, frozenset({_ANY_PRINCIPAL}), False, _ANYTHING, _ANYTHING, ()),)
 )
@@ -205,6 +210,11 @@ def read_session_policy(text: str) -> AccessPolicy:
 
 def _read(text: str, bucket: str | None) -> AccessPolicy:
     """Parses a policy. bucket is None for a session policy. Raises BadRequest."""
+    return AccessPolicy(tuple(_statement(each, number, bucket) for number, each in enumerate(statements_of(text), 1)))
+
+
+def statements_of(text: str) -> list[Mapping[str, Any]]:
+    """Returns the JSON objects of a policy's statements. Raises BadRequest."""
     try:
         content = json.loads(text, object_pairs_hook=_unique_keys)
     except json.JSONDecodeError as error:
@@ -213,7 +223,7 @@ def _read(text: str, bucket: str | None) -> AccessPolicy:
         raise BadRequest("A policy must be a JSON object.") from None
     if not isinstance(content, dict):
         raise BadRequest("A policy must be a JSON object.")
-    _check_names(content, _ELEMENTS)
+    check_names(content, _ELEMENTS)
     version = content.get("Version", _VERSIONS[0])
     if version not in _VERSIONS:
         raise BadRequest(f"The policy's Version must be {' or '.join(_VERSIONS)}")
@@ -223,7 +233,7 @@ def _read(text: str, bucket: str | None) -> AccessPolicy:
     found: list[Any] = statements if isinstance(statements, list) else [statements]
     if not found or not all(isinstance(each, dict) for each in found):
         raise BadRequest("Missing required field Statement")
-    return AccessPolicy(tuple(_statement(each, number, bucket) for number, each in enumerate(found, 1)))
+    return found
 
 
 def _syntax_problem(error: json.JSONDecodeError) -> str:
@@ -243,8 +253,8 @@ def _effective(policy: AccessPolicy) -> AccessPolicy:
         if statement.unmatched:
             raise BadRequest(
                 f"Invalid principal in policy: {statement.unmatched[0][:128]}. A principal here is an account "
-                "(arn:aws:iam::ACCOUNT:root), a user (arn:aws:iam::ACCOUNT:user/NAME) or *. Temporary credentials "
-                "match the user who requested them."
+                "(arn:aws:iam::ACCOUNT:root), a user (arn:aws:iam::ACCOUNT:user/NAME), a role "
+                "(arn:aws:iam::ACCOUNT:role/NAME) or *. Temporary credentials match their role, or else their user."
             )
         actions = [action for action in _ACTIONS if _has_action(statement, action)]
         for condition in statement.conditions:
@@ -271,8 +281,8 @@ def _check_condition(statement: PolicyStatement, condition: PolicyCondition, act
         raise BadRequest(f"{void}: no request for its actions has the key {key} here.")
     if condition.key == "aws:principalarn" and condition.fixes_value:
         for wanted in map(str, condition.wanted):
-            if _ROLE_ARN.search(wanted):
-                raise BadRequest(f"{void} to {wanted[:128]}: there are no roles here. Name the user instead.")
+            if _SESSION_ARN in wanted:
+                raise BadRequest(f"{void} to {wanted[:128]}: a session has the ARN of its role. Name the role instead.")
 
 
 def _unique_keys(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
@@ -283,7 +293,7 @@ def _unique_keys(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-def _check_names(content: Mapping[str, object], known: frozenset[str]) -> None:
+def check_names(content: Mapping[str, object], known: frozenset[str]) -> None:
     unknown = sorted(content.keys() - known)
     if unknown:
         raise BadRequest(f"Unknown field {unknown[0][:64]}")
@@ -291,16 +301,16 @@ def _check_names(content: Mapping[str, object], known: frozenset[str]) -> None:
 
 def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> PolicyStatement:
     sid = content.get("Sid")
-    _check_names(content, _STATEMENT_FIELDS if bucket is None else _STATEMENT_FIELDS | _PRINCIPAL_FIELDS)
+    check_names(content, STATEMENT_FIELDS if bucket is None else STATEMENT_FIELDS | _PRINCIPAL_FIELDS)
     effect = content.get("Effect")
     if effect not in ("Allow", "Deny"):
         raise BadRequest(f"Invalid effect: {str(effect)[:64]}")
     is_for_others = bucket is not None and _is_inverted(content, "Principal")
     if is_for_others and effect == "Allow":
         raise BadRequest("Allow with NotPrincipal is not allowed: it would grant access to anonymous clients.")
-    actions = _choice(content, "Action")
-    resources = _choice(content, "Resource")
-    principals, unmatched = _principals(
+    actions = patterns_of(content, "Action")
+    resources = patterns_of(content, "Resource")
+    principals, unmatched = principals_of(
         content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _ANY_PRINCIPAL
     )
     statement = PolicyStatement(
@@ -308,8 +318,8 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> P
         effect == "Allow",
         principals,
         is_for_others,
-        _Patterns(tuple(pattern.lower() for pattern in actions.patterns), actions.is_inverted),
-        _Patterns(tuple(_resource(arn, bucket, resources) for arn in resources.patterns), resources.is_inverted),
+        PolicyPatterns(tuple(pattern.lower() for pattern in actions.patterns), actions.is_inverted),
+        PolicyPatterns(tuple(_resource(arn, bucket, resources) for arn in resources.patterns), resources.is_inverted),
         read_conditions(content.get("Condition", {})),
         unmatched,
     )
@@ -324,12 +334,12 @@ def _is_inverted(content: Mapping[str, Any], name: str) -> bool:
     return name not in content
 
 
-def _choice(content: Mapping[str, Any], name: str) -> _Patterns:
+def patterns_of(content: Mapping[str, Any], name: str) -> PolicyPatterns:
     is_inverted = _is_inverted(content, name)
-    return _Patterns(_texts(content[f"Not{name}" if is_inverted else name], name), is_inverted)
+    return PolicyPatterns(texts_of(content[f"Not{name}" if is_inverted else name], name), is_inverted)
 
 
-def _texts(content: object, name: str) -> tuple[str, ...]:
+def texts_of(content: object, name: str) -> tuple[str, ...]:
     """Returns the strings of an element, which is one string or a list of them. Raises BadRequest."""
     found: list[Any] = content if isinstance(content, list) else [content]
     if not found or not all(isinstance(each, str) and each for each in found):
@@ -337,7 +347,7 @@ def _texts(content: object, name: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-def _principals(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
+def principals_of(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
     """Returns the names, and the principals that can match no caller here. Raises BadRequest."""
     if content == _ANY_PRINCIPAL:
         return frozenset({_ANY_PRINCIPAL}), ()
@@ -346,7 +356,7 @@ def _principals(content: object) -> tuple[frozenset[str], tuple[str, ...]]:
     names: set[str] = set()
     unmatched = []
     for kind, values in content.items():
-        texts = _texts(values, "Principal")
+        texts = texts_of(values, "Principal")
         if kind != "AWS" and (_ANY_PRINCIPAL in texts or kind not in ("CanonicalUser", *_OTHER_PRINCIPAL_TYPES)):
             raise BadRequest("Invalid principal in policy")
         for text in texts:
@@ -372,12 +382,14 @@ def _name_of(text: str) -> str | None:
         raise BadRequest(f"Invalid principal in policy: {text[:128]}")
     if root:
         return str(account) if service == "iam" else None
+    if kind == "role" and service == "iam" and account:
+        return f"{account}:{ROLE_MARK}{name.rpartition('/')[2]}"
     if kind != "user" or service != "iam":
         return None
     return f"{account}:{name}" if account else str(name)
 
 
-def _resource(arn: str, bucket: str | None, choice: _Patterns) -> str:
+def _resource(arn: str, bucket: str | None, choice: PolicyPatterns) -> str:
     """Returns the `bucket/key` pattern of an ARN. Raises BadRequest if it is outside the bucket, if one is given."""
     if arn == "*":
         return arn

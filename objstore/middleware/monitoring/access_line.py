@@ -38,7 +38,15 @@ _NEED_NO_QUOTES = re.compile(rf"[A-Za-z0-9_.\n{re.escape(_SAFE)}-]*\Z").match
 """Matches newline-joined texts if none of them needs quoting."""
 _PARAMETER = re.compile(r"(?<=[?&])([^=&?]+)=([^&]*)")
 _SECRET_PARAMETERS = frozenset(
-    {"temp_url_sig", "signature", "x-amz-signature", "x-amz-security-token", "awsaccesskeyid", "swiftinfo_sig"}
+    {
+        "temp_url_sig",
+        "signature",
+        "x-amz-signature",
+        "x-amz-security-token",
+        "awsaccesskeyid",
+        "swiftinfo_sig",
+        "webidentitytoken",
+    }
 )
 _SECRET_HEADERS = frozenset(
     {"x-auth-token", "x-storage-token", "x-service-token", "x-container-sync-auth", "authorization", "cookie"}

@@ -18,8 +18,17 @@ from typing import Any
 from objstore.authz.access_keys import CombinedAccessKeys, UserDirectoryUnavailable
 from objstore.authz.bucket_access import BLOCK, IGNORE_PUBLIC_ACLS, RESTRICT_PUBLIC_BUCKETS
 from objstore.authz.check import denial, is_owner
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL
+from objstore.authz.iam.service import principal_of
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
-from objstore.authz.reasons import NO_LOGIN, NO_RULE, PUBLIC_ACCESS_BLOCK, AccessReason, describe_reason
+from objstore.authz.reasons import (
+    IDENTITY_POLICY,
+    NO_LOGIN,
+    NO_RULE,
+    PUBLIC_ACCESS_BLOCK,
+    AccessReason,
+    describe_reason,
+)
 from objstore.core.errors import BadRequest
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, wsgi_of
@@ -43,6 +52,8 @@ _CALLER_KEYS = (
     keys.RESELLER,
     keys.S3_REQUEST,
     keys.SESSION,
+    EXTERNAL_USER,
+    PRINCIPAL,
     IDENTITY,
     SERVICE_IDENTITY,
     "HTTP_REFERER",
@@ -142,7 +153,11 @@ def _right(
         if refused is not None and refused.status == HTTPStatus.SERVICE_UNAVAILABLE:
             raise _Unknown
         fallback = NO_RULE if refused is not None else NO_LOGIN
-        return refused is None, environ.get(keys.ACCESS_REASON, fallback)
+        reason: AccessReason = environ.get(keys.ACCESS_REASON, fallback)
+        principal = principal_of(environ) if reason[0] == IDENTITY_POLICY else None
+        if principal is not None and principal.account != path.account and not request.environ.get(keys.RESELLER):
+            reason = (IDENTITY_POLICY, ("of the user's own account",))  # Its names belong to that account.
+        return refused is None, reason
 
     is_allowed, reason = judged(info)
     blocks = info.sysmeta.get(BLOCK)

@@ -26,6 +26,7 @@ from objstore.authz.bucket_access import (
 )
 from objstore.authz.check import denial, is_owner
 from objstore.authz.evaluation import is_signed_with_account_key, names_of
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import is_limited
 from objstore.authz.s3_acl import owner_of
@@ -51,7 +52,7 @@ EXAMINED_MAX = 1000
 _AT_ONCE = 8
 _RIGHTS = {"list": ("GET", ""), "read": ("GET", "/*"), "write": ("PUT", "/*"), "delete": ("DELETE", "/*")}
 """The method and the end of the path for each right. The object `*` matches only patterns for all objects."""
-_CALLER_KEYS = (keys.REMOTE_USER, keys.RESELLER, keys.SESSION, IDENTITY, SERVICE_IDENTITY)
+_CALLER_KEYS = (keys.REMOTE_USER, keys.RESELLER, keys.SESSION, EXTERNAL_USER, PRINCIPAL, IDENTITY, SERVICE_IDENTITY)
 _SOURCE = "BS"
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 

@@ -92,8 +92,21 @@ class Authentication:
 
     def signed_for_sts(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
         """Verifies an STS request together with its body, and returns the key that signed it. Raises S3Error."""
-        claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service="sts")
+        return self.signed_for_query(environ, body, now_s, "sts")
+
+    def signed_for_query(self, environ: Environ, body: bytes, now_s: float, service: str) -> AccessKey:
+        """Like signed_for_sts(), for any service of AWS's query protocol."""
+        claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service=service)
         return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+
+    def role_session(self, bearer: str, now_s: float) -> AccessKey:
+        """Returns the key of a role's session, given as a token of the Swift API. Raises S3Error."""
+        secret, _, token = bearer.removeprefix(sessions.BEARER_PREFIX).partition(".")
+        key = self._temporary_key(None, token, now_s)
+        # The sessions of users have no such token, because the Swift API would give them more than S3 does.
+        if key.session is None or not key.session.values or not _matches(key.secret, secret):
+            raise S3Error("InvalidToken")
+        return key
 
     def account_named(self, query: Mapping[str, str]) -> str | None:
         """Returns the account whose key a presigned URL names. The signature is not verified, so this proves
@@ -110,7 +123,8 @@ class Authentication:
     ) -> VerifiedSignature:
         """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
         self._check_time(claim, now_s)
-        if self._checks_region and claim.region != self._region:
+        # IAM has no regions, and its clients always sign for us-east-1.
+        if self._checks_region and claim.region != self._region and claim.service != "iam":
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
@@ -182,14 +196,19 @@ class Authentication:
             raise S3Error("InvalidAccessKeyId", fields={"AWSAccessKeyId": key_id})
         return key
 
-    def _temporary_key(self, key_id: str, token: str, now_s: float) -> AccessKey:
+    def _temporary_key(self, key_id: str | None, token: str, now_s: float) -> AccessKey:
         base_id = sessions.base_id_of(token)
         base = self._find_key(base_id) if base_id else None
         key = sessions.open_session_token(base, token) if base is not None else None
-        if key is None or key.session is None or key.id != key_id:
+        if key is None or key.session is None or key_id not in (None, key.id):
             raise S3Error("InvalidToken")
         if now_s >= key.session.until_s:
             raise S3Error("ExpiredToken")
+        if key.session.parent is not None:
+            parent_id, fingerprint = key.session.parent
+            parent = self._find_key(parent_id)
+            if parent is None or parent.session_key is None or sessions.fingerprint(parent) != fingerprint:
+                raise S3Error("InvalidToken")
         return key
 
     def _find_key(self, key_id: str) -> AccessKey | None:

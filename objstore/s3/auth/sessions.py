@@ -3,6 +3,9 @@
     token        <id of the access key, in base64url>.<Fernet of a deflated JSON document>
     document     {"from": 1790000000, "until": 1790003600, "name": "", "policy": ""}
 
+The session of a role names the role's ID in place of an access key's. Its document also has "values" and "parent"
+(CredentialSession). For the Swift API, such a session is the token STS_<secret>.<token>.
+
 The token is encrypted with a key that the auth filter derives from the cluster's secrets and the parent access key
 (authz/access_keys.py). Every proxy can therefore read it, and revoking or changing the parent key invalidates its
 temporary credentials at once. The id and the secret are derived from the token with the same key.
@@ -15,6 +18,7 @@ import base64
 import hmac
 import json
 import zlib
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
@@ -24,6 +28,7 @@ from objstore.authz.access_keys import AccessKey, CredentialSession
 from objstore.authz.policy.document import stored_session_policy
 from objstore.http.wsgi.environ import SESSION, Environ
 
+BEARER_PREFIX = "STS_"
 _ID_PREFIX = "TMP"
 _ID_BYTES, _SECRET_BYTES = 11, 25
 
@@ -36,17 +41,33 @@ class TemporaryKey:
     session: CredentialSession
 
 
-def issue(key: AccessKey, began_s: int, until_s: int, name: str = "", policy: str = "") -> TemporaryKey:
+def issue(
+    key: AccessKey,
+    began_s: int,
+    until_s: int,
+    name: str = "",
+    policy: str = "",
+    *,
+    values: Mapping[str, Sequence[str]] | None = None,
+    parent: tuple[str, str] | None = None,
+) -> TemporaryKey:
     """Issues temporary credentials for `key`, which must have a session_key.
 
     policy: '' or a text that read_session_policy() has accepted.
     """
     assert key.session_key is not None
     sealing_key = key.session_key()
-    content = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy})
+    of_role = {"values": values, "parent": parent} if values else {}
+    content = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy, **of_role})
     sealed = _fernet(sealing_key).encrypt(zlib.compress(content.encode(), 9)).decode().rstrip("=")
     base_id = base64.urlsafe_b64encode(key.id.encode("utf-8", "surrogateescape")).decode().rstrip("=")
     return _read(f"{base_id}.{sealed}", sealing_key)
+
+
+def fingerprint(key: AccessKey) -> str:
+    """Returns a value that changes with the secret of a key that has a session_key, and does not reveal it."""
+    assert key.session_key is not None
+    return hmac.digest(key.session_key(), b"fingerprint", "sha256")[:12].hex()
 
 
 def base_id_of(token: str) -> str | None:
@@ -86,7 +107,10 @@ def _read(token: str, sealing_key: bytes) -> TemporaryKey:
         base64.b32encode(hmac.digest(sealing_key, f"{purpose}\0{token}".encode(), "sha256")[:size]).decode()
         for purpose, size in (("id", _ID_BYTES), ("secret", _SECRET_BYTES))
     )
-    session = CredentialSession(content["from"], content["until"], content["name"], policy)
+    parent = content.get("parent")
+    session = CredentialSession(
+        content["from"], content["until"], content["name"], policy, content.get("values", {}), parent and tuple(parent)
+    )
     return TemporaryKey(_ID_PREFIX + id_.rstrip("=")[:17], secret.lower(), token, session)
 
 

@@ -1,10 +1,11 @@
-"""STS on the S3 endpoint, which issues temporary credentials to the owner of an access key, as SDKs request them.
+"""STS on the S3 endpoint, which issues temporary credentials as SDKs request them.
 
     POST /        Action=GetSessionToken&Version=2011-06-15&DurationSeconds=3600        signed for the service sts
 
-Each user has one role, which has the user's name and permissions. A session policy can narrow these. Parameters that
-would have no effect here are refused. Temporary credentials cannot be used to request new ones, because they could then
-be extended forever.
+AssumeRoleWithWebIdentity is the only action without a signature. Besides the roles of IAM (s3/iam/role_sessions.py),
+each user has an implicit role, which has the user's name and permissions. A session policy can narrow those of either
+kind. Parameters that would have no effect here are refused. Temporary credentials cannot be used to request new ones,
+because they could then be extended forever.
 
 Source: docs.aws.amazon.com/STS/latest/APIReference/
 """
@@ -13,50 +14,51 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping
-from datetime import UTC, datetime
-from urllib.parse import parse_qsl
 
 from objstore.authz.access_keys import AccessKey
-from objstore.authz.policy.document import read_session_policy
+from objstore.authz.iam.principal import PRINCIPAL, IamPrincipal
+from objstore.authz.policy.document import ROLE_MARK, read_session_policy
 from objstore.authz.s3_acl import arn_of
-from objstore.core.errors import BadRequest, DomainError
-from objstore.http.status import HTTPStatus
-from objstore.http.wsgi import environ as keys
+from objstore.core.errors import BadRequest
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
 from objstore.s3.auth import sessions
 from objstore.s3.auth.authentication import Authentication
 from objstore.s3.call import read_whole_body
-from objstore.s3.protocol.documents import Content, document
-from objstore.s3.protocol.errors import S3Error
+from objstore.s3.iam import role_sessions
+from objstore.s3.iam.openid import IdTokenRefused, OpenIdVerifier
+from objstore.s3.iam.query import (
+    BODY_BYTES_MAX,
+    Fields,
+    QueryParameters,
+    QueryRefused,
+    form_of,
+    invalid,
+    iso_time,
+    not_supported,
+    query_response,
+)
+from objstore.s3.iam.role_sessions import SessionRequest
 
 _VERSION = "2011-06-15"
 _NAMESPACE = f"https://sts.amazonaws.com/doc/{_VERSION}/"
 _SCOPE = "/sts/aws4_request"
-_BODY_BYTES_MAX = 65536
+_WEB_IDENTITY = "AssumeRoleWithWebIdentity"
+_FORM_TYPE = "application/x-www-form-urlencoded"
 _POLICY_CHARACTERS_MAX = 2048
 _SHORTEST_S = 900
 _SESSION_S, _SESSION_MAX_S = 43200, 129600
 _ROLE_S, _ROLE_MAX_S = 3600, 43200
 _SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
-_Parameters = Mapping[str, str]
-_Fields = list[tuple[str, Content]]
-
-_ERRORS = {
-    "AuthorizationHeaderMalformed": ("IncompleteSignature", HTTPStatus.BAD_REQUEST),
-    "ExpiredToken": ("ExpiredToken", HTTPStatus.FORBIDDEN),
-    "InvalidAccessKeyId": ("InvalidClientTokenId", HTTPStatus.FORBIDDEN),
-    "InvalidToken": ("InvalidClientTokenId", HTTPStatus.FORBIDDEN),
+_UNNAMED_SESSION = "session"
+_OF_ROLES = ("DurationSeconds", "Policy", "RoleArn", "RoleSessionName")
+_PARAMETERS: Mapping[str, Collection[str]] = {
+    "AssumeRole": (*_OF_ROLES, "ExternalId"),
+    _WEB_IDENTITY: (*_OF_ROLES, "WebIdentityToken"),
+    "GetCallerIdentity": (),
+    "GetSessionToken": ("DurationSeconds",),
 }
-"""The authentication errors for which STS has a different code or status than S3."""
-
-
-class _Refused(DomainError):
-    def __init__(self, code: str, message: str, status: int = HTTPStatus.BAD_REQUEST) -> None:
-        super().__init__(message)
-        self.code = code
-        self.message = message
-        self.status = status
+"""The parameters that each action supports."""
 
 
 def is_sts_request(environ: Environ) -> bool:
@@ -67,103 +69,126 @@ def is_sts_request(environ: Environ) -> bool:
     )
 
 
-def respond(environ: Environ, authentication: Authentication, now_s: float) -> Response:
-    """Handles a request for which is_sts_request() is true."""
-    request_id = environ.get(keys.TRANSACTION_ID, "")
-    try:
-        body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX)
-        key = authentication.signed_for_sts(environ, body, now_s)
-        parameters = _parameters(body)
-        action = parameters.pop("Action", "")
-        result = _operation(action, parameters)(key, parameters, int(now_s))
-    except S3Error as error:
-        code, status = _ERRORS.get(error.code, (error.code, error.status))
-        return _failure(code, error.message, status, request_id)
-    except _Refused as refused:
-        return _failure(refused.code, refused.message, refused.status, request_id)
-    content: _Fields = [(f"{action}Result", result), ("ResponseMetadata", [("RequestId", request_id)])]
-    return _page(HTTPStatus.OK, f"{action}Response", content)
+def is_unsigned_sts_request(environ: Environ) -> bool:
+    """Returns whether a POST to / without credentials may be AssumeRoleWithWebIdentity."""
+    is_form: bool = environ.get("CONTENT_TYPE", "").lower().startswith(_FORM_TYPE)
+    return is_form or f"Action={_WEB_IDENTITY}" in environ.get("QUERY_STRING", "")
 
 
-def _parameters(body: bytes) -> dict[str, str]:
-    """Parses the form in the body. Raises _Refused."""
-    try:
-        pairs = parse_qsl(body.decode(), keep_blank_values=True, errors="strict")
-    except ValueError:
-        raise _invalid("The body must be a URL-encoded form in UTF-8.") from None
-    found = dict(pairs)
-    if len(found) != len(pairs):
-        raise _invalid("A parameter is given more than once.")
-    return found
+def respond(
+    environ: Environ, authentication: Authentication, now_s: float, verifier: OpenIdVerifier | None = None
+) -> Response:
+    """Handles a request for which is_sts_request() or is_unsigned_sts_request() is true."""
+
+    def run() -> tuple[str, Fields]:
+        body = read_whole_body(environ, environ["wsgi.input"], BODY_BYTES_MAX)
+        key = authentication.signed_for_sts(environ, body, now_s) if is_sts_request(environ) else None
+        # MinIO's SDK for Python sends the parameters of an unsigned request in the query.
+        form = form_of(body if body or key is not None else environ.get("QUERY_STRING", "").encode("latin-1"))
+        action, parameters = form.get("Action", ""), _checked(form)
+        if action == _WEB_IDENTITY:
+            return action, _assume_role_with_web_identity(environ, verifier, parameters, int(now_s))
+        if key is None:
+            raise QueryRefused("AccessDenied", f"{action} must be signed with an access key.")
+        return action, _SIGNED[action](environ, key, parameters, int(now_s))
+
+    return query_response(environ, _NAMESPACE, run)
 
 
-def _failure(code: str, message: str, status: int, request_id: str) -> Response:
-    error = [("Type", "Sender" if status < 500 else "Receiver"), ("Code", code), ("Message", message)]
-    return _page(status, "ErrorResponse", [("Error", error), ("RequestId", request_id)])
-
-
-def _page(status: int, root: str, content: Content) -> Response:
-    return Response(status, {"content-type": "text/xml"}, document(root, content, namespace=_NAMESPACE))
-
-
-def _operation(action: str, parameters: _Parameters) -> Callable[[AccessKey, _Parameters, int], _Fields]:
-    """Returns the function for an action, after checking the version and the parameter names. Raises _Refused."""
-    found = _OPERATIONS.get(action)
-    if found is None:
-        raise _not_implemented(f"the action {action[:64]!r}")
-    if parameters.get("Version") != _VERSION:
-        raise _invalid(f"Version must be {_VERSION}.")
-    operation, known = found
-    others = sorted(name for name, value in parameters.items() if name not in known and name != "Version" and value)
-    if others:
-        raise _not_implemented(f"the parameter {others[0][:64]} of {action}")
-    return operation
-
-
-def _not_implemented(what: str) -> _Refused:
-    return _Refused("NotImplemented", f"This store does not support {what}.", HTTPStatus.NOT_IMPLEMENTED)
-
-
-def _invalid(why: str) -> _Refused:
-    return _Refused("ValidationError", why)
+def _checked(form: Mapping[str, str]) -> QueryParameters:
+    """Checks the action, the version and the parameter names. Raises QueryRefused."""
+    action, parameters = form.get("Action", ""), QueryParameters(form)
+    if action not in _PARAMETERS:
+        raise not_supported(f"the action {action[:64]!r}")
+    if form.get("Version") != _VERSION:
+        raise invalid(f"Version must be {_VERSION}.")
+    for name in _PARAMETERS[action]:
+        parameters.get(name)
+    parameters.check_all_read(action)
+    return parameters
 
 
 # Operations
 
 
-def _get_caller_identity(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields:
+def _get_caller_identity(environ: Environ, key: AccessKey, parameters: QueryParameters, now_s: int) -> Fields:
     name = key.session.name if key.session is not None else ""
-    return [("Arn", arn_of(key.user)), ("UserId", _user_id(key, name)), ("Account", key.owner)]
+    key.identify(environ)
+    principal: IamPrincipal | None = environ.get(PRINCIPAL)
+    if key.session is not None and ROLE_MARK in key.user and principal is not None:
+        arn, user_id = _session_arn(key, name), key.session.values["aws:userid"][0]
+    else:
+        arn, user_id = arn_of(key.user) if principal is None else principal.arn, _user_id(key, name)
+    return [("Arn", arn), ("UserId", user_id), ("Account", key.owner)]
 
 
-def _get_session_token(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields:
+def _get_session_token(environ: Environ, key: AccessKey, parameters: QueryParameters, now_s: int) -> Fields:
     _check_parent_key(key, "GetSessionToken")
-    lifetime_s = _duration(parameters, _SESSION_S, _SESSION_MAX_S)
-    return [_credentials(sessions.issue(key, now_s, now_s + lifetime_s))]
+    lifetime_s = parameters.number("DurationSeconds", _SHORTEST_S, _SESSION_MAX_S, _SESSION_S)
+    return _credentials(sessions.issue(key, now_s, now_s + lifetime_s))
 
 
-def _assume_role(key: AccessKey, parameters: _Parameters, now_s: int) -> _Fields:
+def _assume_role(environ: Environ, key: AccessKey, parameters: QueryParameters, now_s: int) -> Fields:
     _check_parent_key(key, "AssumeRole")
-    role, name, policy = (parameters.get(each, "") for each in ("RoleArn", "RoleSessionName", "Policy"))
-    # MinIO's SDKs omit the role and the session name by default. There is only one role, so both are optional.
+    arn, external_id = parameters.get("RoleArn") or "", parameters.get("ExternalId") or ""
+    found = role_sessions.find_role(environ, arn, key.owner)
+    if found is not None:
+        asked = _session_request(parameters, now_s, _UNNAMED_SESSION)
+        return _role_session(*role_sessions.assume_with_key(environ, key, found, asked, external_id))
+    # MinIO's SDKs omit the role and the session name by default, which selects the implicit role.
+    asked = _session_request(parameters, now_s, "")
+    if arn and arn != arn_of(key.user, "role"):
+        raise role_sessions.not_assumable(arn_of(key.user), arn)
+    if external_id:
+        raise not_supported("the parameter ExternalId of AssumeRole for a user's implicit role")
+    temporary = sessions.issue(key, now_s, now_s + asked.lifetime_s, asked.name, asked.policy)
+    # Policies see the caller as the user, so that ARN is returned. A Deny on any other ARN would have no effect.
+    role_user: Fields = [("AssumedRoleId", _user_id(key, asked.name)), ("Arn", arn_of(key.user))]
+    return [*_credentials(temporary), ("AssumedRoleUser", role_user)]
+
+
+def _assume_role_with_web_identity(
+    environ: Environ, verifier: OpenIdVerifier | None, parameters: QueryParameters, now_s: int
+) -> Fields:
+    arn, asked = parameters.required("RoleArn"), _session_request(parameters, now_s, _UNNAMED_SESSION)
+    token = parameters.required("WebIdentityToken").strip()
+    if verifier is None:
+        why = "No issuer is trusted. The operator must set openid_issuers in [filter:s3api]."
+        raise QueryRefused("InvalidIdentityToken", why)
+    try:
+        # The token is verified first, so that anonymous clients cannot cause requests to storage servers.
+        identity = verifier.verify(token)
+    except IdTokenRefused as error:
+        raise QueryRefused(error.code, str(error)) from None
+    key, temporary, audience = role_sessions.assume_with_web_identity(environ, identity, arn, asked)
+    fields: Fields = [("SubjectFromWebIdentityToken", identity.claims["sub"]), ("Audience", audience)]
+    return [*_role_session(key, temporary), *fields, ("Provider", identity.issuer)]
+
+
+def _session_request(parameters: QueryParameters, now_s: int, default_name: str) -> SessionRequest:
+    name, policy = parameters.get("RoleSessionName") or default_name, parameters.get("Policy")
     if name and _SESSION_NAME.fullmatch(name) is None:
-        raise _invalid("RoleSessionName must consist of 2 to 64 letters, digits or the characters _+=,.@-")
-    lifetime_s = _duration(parameters, _ROLE_S, _ROLE_MAX_S)
-    own = arn_of(key.user, "role")
-    if role and role != own:
-        why = f"{arn_of(key.user)} cannot assume the role {role[:256]}. The only available role is {own}."
-        raise _Refused("AccessDenied", why, HTTPStatus.FORBIDDEN)
-    if len(policy) > _POLICY_CHARACTERS_MAX:
-        raise _Refused("PackedPolicyTooLarge", f"The policy is longer than {_POLICY_CHARACTERS_MAX} characters.")
-    if "Policy" in parameters:
+        raise invalid("RoleSessionName must consist of 2 to 64 letters, digits or the characters _+=,.@-")
+    lifetime_s = parameters.number("DurationSeconds", _SHORTEST_S, _ROLE_MAX_S, _ROLE_S)
+    if policy is not None:
+        if len(policy) > _POLICY_CHARACTERS_MAX:
+            why = f"The policy is longer than {_POLICY_CHARACTERS_MAX} characters."
+            raise QueryRefused("PackedPolicyTooLarge", why)
         try:
             read_session_policy(policy)
         except BadRequest as error:
-            raise _Refused("MalformedPolicyDocument", error.reason) from None
-    temporary = sessions.issue(key, now_s, now_s + lifetime_s, name, policy)
-    # Policies see the caller as the user, so that ARN is returned. A Deny on any other ARN would have no effect.
-    role_user: _Fields = [("AssumedRoleId", _user_id(key, name)), ("Arn", arn_of(key.user))]
-    return [_credentials(temporary), ("AssumedRoleUser", role_user)]
+            raise QueryRefused("MalformedPolicyDocument", error.reason) from None
+    return SessionRequest(name, policy or "", now_s, lifetime_s)
+
+
+def _role_session(role_key: AccessKey, temporary: sessions.TemporaryKey) -> Fields:
+    name = temporary.session.name
+    role_user: Fields = [("AssumedRoleId", f"{role_key.id}:{name}"), ("Arn", _session_arn(role_key, name))]
+    return [*_credentials(temporary), ("AssumedRoleUser", role_user)]
+
+
+def _session_arn(key: AccessKey, session_name: str) -> str:
+    return f"arn:aws:sts::{key.owner}:assumed-role/{key.user.partition(ROLE_MARK)[2]}/{session_name}"
 
 
 def _user_id(key: AccessKey, session_name: str) -> str:
@@ -172,32 +197,19 @@ def _user_id(key: AccessKey, session_name: str) -> str:
 
 def _check_parent_key(key: AccessKey, action: str) -> None:
     if key.session is not None:
-        raise _Refused("AccessDenied", f"Temporary credentials cannot be used to call {action}.", HTTPStatus.FORBIDDEN)
+        raise QueryRefused("AccessDenied", f"Temporary credentials cannot be used to call {action}.")
     if key.session_key is None:
-        raise _not_implemented("temporary credentials for this access key")
+        raise not_supported("temporary credentials for this access key")
 
 
-def _duration(parameters: _Parameters, default: int, most: int) -> int:
-    """Returns the requested lifetime in seconds. Raises _Refused if it is out of range."""
-    text = parameters.get("DurationSeconds") or str(default)
-    if not (text.isascii() and text.isdigit() and len(text) < 10 and _SHORTEST_S <= int(text) <= most):
-        raise _invalid(f"DurationSeconds must be between {_SHORTEST_S} and {most}.")
-    return int(text)
+def _credentials(temporary: sessions.TemporaryKey) -> Fields:
+    fields: Fields = [("AccessKeyId", temporary.id), ("SecretAccessKey", temporary.secret)]
+    fields += [("SessionToken", temporary.token), ("Expiration", iso_time(temporary.session.until_s))]
+    return [("Credentials", fields)]
 
 
-def _credentials(temporary: sessions.TemporaryKey) -> tuple[str, Content]:
-    until = datetime.fromtimestamp(temporary.session.until_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    return "Credentials", [
-        ("AccessKeyId", temporary.id),
-        ("SecretAccessKey", temporary.secret),
-        ("SessionToken", temporary.token),
-        ("Expiration", until),
-    ]
-
-
-_OPERATIONS: Mapping[str, tuple[Callable[[AccessKey, _Parameters, int], _Fields], Collection[str]]] = {
-    "AssumeRole": (_assume_role, ("DurationSeconds", "Policy", "RoleArn", "RoleSessionName")),
-    "GetCallerIdentity": (_get_caller_identity, ()),
-    "GetSessionToken": (_get_session_token, ("DurationSeconds",)),
+_SIGNED: Mapping[str, Callable[[Environ, AccessKey, QueryParameters, int], Fields]] = {
+    "AssumeRole": _assume_role,
+    "GetCallerIdentity": _get_caller_identity,
+    "GetSessionToken": _get_session_token,
 }
-"""The function of each action, and the parameters that it supports."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from objstore.authz.iam.principal import EXTERNAL_USER, ExternalUser
 from objstore.authz.identity import IDENTITY, Identity
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
@@ -42,6 +43,7 @@ class Keystoneauth:
     def __init__(self, app: WSGIApp, settings: KeystoneauthSettings) -> None:
         self._app = app
         self._access = KeystoneAccess(settings)
+        self._first_prefix = next(iter(settings.reseller_prefix), "")
         self._allows_overrides = settings.allow_overrides
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -76,6 +78,10 @@ class Keystoneauth:
         if identity is not None and self._access.is_reseller(identity):
             # Set this early, because later filters read it before the proxy authorizes the request.
             environ[RESELLER] = True
+        elif identity is not None and (project := identity.project_id):
+            environ[EXTERNAL_USER] = ExternalUser(
+                self._first_prefix + project, project, identity.user_id, identity.roles
+            )
         if path is not None and path.account is not None and self._access.prefix_of(path.account) is None:
             leave_unclaimed(environ)
             return

@@ -9,6 +9,7 @@ invalidates the token immediately, and groups are never read from the token.
 
 The id and the secret of an access key can take the place of the user and the key. Such a token becomes invalid when the
 access key is revoked, changed or expires. Unless the key is the cluster owner's, authz/key_tokens.py limits the token.
+The access keys of IAM users work in the same way, but the proxy's IdentityService holds them.
 """
 
 from __future__ import annotations
@@ -18,11 +19,13 @@ import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any
 
 from objstore.authz import key_tokens, swift_acl
 from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDirectoryUnavailable
+from objstore.authz.iam.principal import EXTERNAL_USER, ExternalUser
+from objstore.authz.iam.service import IDENTITIES, IdentityService
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, with_location
@@ -72,6 +75,8 @@ _USER_HEADER = "x-objstore-user"
 _TOKEN_HEADERS = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url", _USER_HEADER)
 _CACHED_TOKENS = 4096
 _RETRY_AFTER_S = 5
+_OF_IAM = ".iam"
+"""The account and the user in the token of an IAM access key. Swift's proxies and earlier releases grant it nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,9 +171,10 @@ class Tempauth:
         token = environ.get("HTTP_X_AUTH_TOKEN", environ.get("HTTP_X_STORAGE_TOKEN"))
         if token and self._is_ours(token):
             groups = self._groups(environ, token)
-            if groups is None:
+            if groups is not None:
+                self._identify(environ, groups)
+            elif not self._identify_iam_user(environ, token):
                 return refusal(environ)(environ, start_response)
-            self._identify(environ, groups)
             if key_tokens.is_limited(environ):
                 start_response = _without_secrets(start_response)
         claim(environ, self._access.authorize)
@@ -212,6 +218,8 @@ class Tempauth:
             lambda environ: self._identify(environ, member.groups),
             lambda: session_key(self._default_key(), key_id, secret),
             has_account=self._has_account,
+            is_administrator=(user.is_admin or RESELLER_ADMIN in user.groups)
+            and (pair is None or pair.until_s is None),
         )
 
     def _has_account(self, name: str) -> bool:
@@ -228,7 +236,19 @@ class Tempauth:
     def _is_ours(self, token: str) -> bool:
         return token.startswith(self._prefixes)
 
+    def _identify_iam_user(self, environ: Environ, token: str) -> bool:
+        """Identifies the request by the token of an IAM access key, and returns whether that token is valid."""
+        claims = self._token_cache.get(token)  # _groups() has left the token there unless it is invalid.
+        if claims is None or claims.identity != _OF_IAM:
+            return False
+        key = _iam_key(environ, bound_access_key(claims.binding) or "")
+        if key is None or not hmac.compare_digest(claims.binding, access_key_binding(key.id, key.secret)):
+            return False
+        key.identify(environ)
+        return True
+
     def _identify(self, environ: Environ, groups: str) -> None:
+        environ[EXTERNAL_USER] = _external_user(groups, self._prefixes[0])
         service = environ.get("HTTP_X_SERVICE_TOKEN")
         if service and self._is_ours(service):
             granted = self._groups(environ, service)
@@ -248,7 +268,7 @@ class Tempauth:
         if claims is None or now >= claims.expires:
             self._token_cache.pop(token, None)
             return None
-        member = self._member(claims.identity)
+        member = self._member(claims.identity) if claims.identity != _OF_IAM else None
         if member is None:
             return None
         if not claims.binding or hmac.compare_digest(claims.binding, member.user.binding):
@@ -358,6 +378,8 @@ class Tempauth:
             # A chosen access key may have the name of a user, who must still be able to log in.
             if pair is not None and (not colon or _is_secret_of(pair, key)):
                 return self._issue_for_access_key(environ, pair, key) or unauthorized(environ, realm)
+            if not colon and (iam_key := _iam_key(environ, name)) is not None:
+                return self._issue_for_iam_key(environ, iam_key, key) or unauthorized(environ, realm)
         elif version == "v1" and rest.count("/") == 1 and rest.endswith("/auth"):
             account = rest.removesuffix("/auth")
             name, key = _credentials_of_account(environ, account)
@@ -390,6 +412,18 @@ class Tempauth:
             response.headers["x-auth-token-expires"] = str(left_s)
         return response
 
+    def _issue_for_iam_key(self, environ: Environ, key: AccessKey, secret: str) -> Response | None:
+        """Returns a token that is bound to an IAM access key, or None for a wrong secret."""
+        caller = environ.get("REMOTE_ADDR") or ""
+        self._throttle.wait(caller)
+        if not hmac.compare_digest(key.secret.encode(), secret.encode("latin-1", "replace")):
+            self._throttle.failed(caller)
+            return None
+        binding = access_key_binding(key.id, key.secret)
+        response = self._new_token(environ, f"{_OF_IAM},{_OF_IAM}", binding, f"$HOST/v1/{quoted(key.account)}")
+        response.headers[_USER_HEADER] = quoted(key.user)
+        return response
+
     def _verify_key(self, environ: Environ, member: _Member | None, key: str) -> bool:
         """Returns whether the key is the user's.
 
@@ -408,10 +442,14 @@ class Tempauth:
         return is_valid
 
     def _token_response(self, environ: Environ, member: _Member, binding: str) -> Response:
-        fresh = environ.get("HTTP_X_AUTH_NEW_TOKEN", "").lower() in ("true", "1", "yes", "on", "t", "y")
         user = member.user
         # Code that reads a token treats the second group as the user.
         groups = ",".join(dict.fromkeys([user.account, user.identity, *member.groups.split(",")]))
+        url = user.storage_url or f"$HOST/v1/{quoted(self._prefixes[0] + user.account)}"
+        return self._new_token(environ, groups, binding, url)
+
+    def _new_token(self, environ: Environ, groups: str, binding: str, url: str) -> Response:
+        fresh = environ.get("HTTP_X_AUTH_NEW_TOKEN", "").lower() in ("true", "1", "yes", "on", "t", "y")
         bare, seconds = self._keys.issue(groups, binding, self._now(), fresh=fresh)
         token = self._prefixes[0] + bare
         headers = {
@@ -419,17 +457,33 @@ class Tempauth:
             "x-auth-token": token,
             "x-storage-token": token,
             "x-auth-token-expires": str(seconds),
-            "x-storage-url": self._storage_url(environ, user),
+            "x-storage-url": self._storage_url(environ, url),
         }
         return Response(HTTPStatus.OK, headers)
 
-    def _storage_url(self, environ: Environ, user: User) -> str:
+    def _storage_url(self, environ: Environ, url: str) -> str:
         scheme = self._settings.storage_url_scheme
         if scheme == "default":
             scheme = url_scheme(environ)
         host = environ.get("HTTP_HOST") or f"{environ.get('SERVER_NAME', 'localhost')}:{environ.get('SERVER_PORT', 80)}"
-        url = user.storage_url or f"$HOST/v1/{quoted(self._prefixes[0] + user.account)}"
         return url.replace("$HOST", f"{scheme}://{host}")
+
+
+@lru_cache(maxsize=_CACHED_TOKENS)
+def _external_user(groups: str, prefix: str) -> ExternalUser | None:
+    """Returns the user whose identity policies apply, given User.granted(). None apply to a cluster administrator."""
+    names = groups.split(",")
+    identity = next((name for name in names if ":" in name), None)
+    if identity is None or RESELLER_ADMIN in names:
+        return None
+    account, _, name = identity.partition(":")
+    return ExternalUser(prefix + account, account, name, tuple(names))
+
+
+def _iam_key(environ: Environ, key_id: str) -> AccessKey | None:
+    """Returns the active IAM access key with this ID, or None. Raises UserDirectoryUnavailable."""
+    identities: IdentityService | None = environ.get(IDENTITIES)
+    return None if identities is None else identities.find(key_id)
 
 
 def _is_secret_of(pair: KeyPair, wsgi_secret: str) -> bool:

@@ -168,20 +168,20 @@ def denial(**changes):
 
 
 WITHOUT_EFFECT = {
-    "a role": (denial(Principal={"AWS": "arn:aws:iam::alt:role/bob"}), "role/bob"),
-    "a role beside a user": (denial(Principal={"AWS": [USER + "by", "arn:aws:iam::alt:role/bob"]}), "role/bob"),
-    "an allowed role": (policy(statement(Principal={"AWS": "arn:aws:iam::alt:role/bob"})), "role/bob"),
+    "a group of another account": (denial(Principal={"AWS": "arn:aws:iam::alt:group/bob"}), "group/bob"),
+    "a group beside a user": (denial(Principal={"AWS": [USER + "by", "arn:aws:iam::alt:group/bob"]}), "group/bob"),
+    "an allowed group": (policy(statement(Principal={"AWS": "arn:aws:iam::alt:group/bob"})), "group/bob"),
     "a session": (denial(Principal={"AWS": "arn:aws:sts::alt:assumed-role/bob/nightly"}), "assumed-role"),
     "a group": (denial(Principal={"AWS": "arn:aws:iam::alt:group/staff"}), "group/staff"),
     "a service": (denial(Principal={"Service": "logging.s3.amazonaws.com"}), "logging.s3"),
     "two accounts in one string": (denial(Principal={"AWS": "alt, test"}), "alt, test"),
     "a variable as a user": (denial(Principal={"AWS": "arn:aws:iam::alt:user/${aws:username}"}), "username"),
     "a header without s3:": (denial(Condition={"StringEquals": {"x-amz-acl": "public-read"}}), "s3:x-amz-acl"),
-    "a role in a condition": (denial(Condition={"ArnLike": {"aws:PrincipalArn": "arn:aws:iam::*:role/b*"}}), "role/b"),
+    "a session in a condition": (denial(Condition={"ArnLike": {"aws:PrincipalArn": "*:assumed-role/b*"}}), "role/b"),
     "no values": (denial(Condition={"StringEquals": {"aws:Referer": []}}), "no values"),
     "a key of AWS's networks": (denial(Condition={"StringEquals": {"aws:SourceVpce": "vpce-1"}}), "aws:sourcevpce"),
     "a key of another action": (denial(Condition={"StringLike": {"s3:prefix": "a*"}}), "s3:prefix"),
-    "a key that must be present": (denial(Condition={"Null": {"aws:PrincipalTag/team": "false"}}), "principaltag"),
+    "a key that must be present": (denial(Condition={"Null": {"aws:ResourceTag/team": "false"}}), "resourcetag"),
 }
 
 

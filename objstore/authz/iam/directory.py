@@ -1,0 +1,225 @@
+"""The IAM directory of one account: its users, groups, roles, managed policies and OpenID Connect providers.
+
+A directory is stored as one JSON document, so every change is atomic, and no reference in it can dangle. The IAM API
+(s3/iam/) changes a private copy. A directory in a proxy's cache is never changed. The module is pure.
+
+Names are unique without regard to case, and each table has the lower-case name as its key.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from objstore.authz.iam.aws_policies import AWS_POLICIES, AWS_POLICY_ARN
+from objstore.authz.iam.principal import ExternalUser, IamPrincipal
+from objstore.authz.policy.condition_keys import PRINCIPAL_TAG
+from objstore.authz.policy.document import ROLE_MARK, UNREADABLE, AccessPolicy
+from objstore.authz.policy.identity_policy import stored_identity_policy
+
+USER, GROUP, ROLE, POLICY, PROVIDER = "user", "group", "role", "policy", "oidc-provider"
+"""The kinds of entries, as ARNs spell them."""
+EXTERNAL_PATH = "/external/"
+"""The path of a group whose members include all external users who have a group or a Keystone role of its name."""
+_FORMAT = 1
+_AWS_POLICIES_CREATED_S = 1423248000
+
+
+@dataclass(slots=True, kw_only=True)
+class IamEntry:
+    """What all kinds of entries have. Times are in seconds since 1970."""
+
+    name: str
+    id: str = ""
+    path: str = "/"
+    created_s: int
+    description: str = ""
+    tags: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class IamAccessKey:
+    secret: str = field(repr=False)
+    created_s: int
+    is_active: bool = True
+
+
+@dataclass(slots=True, kw_only=True)
+class IamIdentity(IamEntry):
+    """A user, a group or a role.
+
+    inline: The documents of its inline policies, by name.
+    attached, boundary: The ARNs of managed policies.
+    groups, keys: A user's groups by lower-case name, and the user's access keys by ID.
+    trust, session_s_max: A role's trust policy and the longest duration of its sessions.
+    secret: The secret from which a role's sessions are derived. It is never shown.
+    """
+
+    inline: dict[str, str] = field(default_factory=dict)
+    attached: list[str] = field(default_factory=list)
+    boundary: str = ""
+    groups: list[str] = field(default_factory=list)
+    keys: dict[str, IamAccessKey] = field(default_factory=dict)
+    trust: str = ""
+    session_s_max: int = 0
+    secret: str = field(default="", repr=False)
+
+
+@dataclass(slots=True)
+class IamPolicyVersion:
+    document: str
+    created_s: int
+
+
+@dataclass(slots=True, kw_only=True)
+class ManagedPolicy(IamEntry):
+    """A policy with versions, whose IDs are v1, v2 and so on. version_count includes those that were deleted."""
+
+    versions: dict[str, IamPolicyVersion]
+    default: str = "v1"
+    version_count: int = 1
+
+
+@dataclass(slots=True, kw_only=True)
+class IamProvider(IamEntry):
+    """An OpenID Connect provider. Its name is its issuer's URL without the scheme."""
+
+    client_ids: list[str]
+    thumbprints: list[str]
+
+
+AWS_MANAGED = {
+    AWS_POLICY_ARN + name: ManagedPolicy(
+        name=name,
+        id=f"ANPA{name.upper():X<17}",
+        created_s=_AWS_POLICIES_CREATED_S,
+        versions={"v1": IamPolicyVersion(document, _AWS_POLICIES_CREATED_S)},
+    )
+    for name, document in AWS_POLICIES.items()
+}
+"""The AWS-managed policies, by ARN."""
+
+
+@dataclass(slots=True)
+class IamDirectory:
+    """account: The storage account, such as AUTH_test.
+    owner: The name of that account in ARNs.
+    changes: The random IDs of the latest changes, by which a writer recognizes that its own was stored.
+    """
+
+    account: str
+    owner: str
+    users: dict[str, IamIdentity] = field(default_factory=dict)
+    groups: dict[str, IamIdentity] = field(default_factory=dict)
+    roles: dict[str, IamIdentity] = field(default_factory=dict)
+    policies: dict[str, ManagedPolicy] = field(default_factory=dict)
+    providers: dict[str, IamProvider] = field(default_factory=dict)
+    changes: list[str] = field(default_factory=list)
+
+    def identities(self, kind: str) -> dict[str, IamIdentity]:
+        return {USER: self.users, GROUP: self.groups, ROLE: self.roles}[kind]
+
+    def all_identities(self) -> Iterator[tuple[str, IamIdentity]]:
+        return ((kind, each) for kind in (USER, GROUP, ROLE) for each in self.identities(kind).values())
+
+    def arn(self, kind: str, name: str, path: str = "/") -> str:
+        return f"arn:aws:iam::{self.owner}:{kind}{path}{name}"
+
+    def arn_of(self, kind: str, entry: IamEntry) -> str:
+        return self.arn(kind, entry.name, entry.path)
+
+    def policy(self, arn: str) -> ManagedPolicy | None:
+        """Returns the account's own or the AWS-managed policy with this ARN."""
+        found = self.policies.get(arn.rpartition("/")[2].lower())
+        return found if found is not None and self.arn_of(POLICY, found) == arn else AWS_MANAGED.get(arn)
+
+    # Principals
+
+    def user_principal(self, user: IamIdentity) -> IamPrincipal:
+        """Returns the principal of a request that is signed with one of the user's IAM access keys."""
+        names = (self.owner, f"{self.owner}:{user.name}", f"{self.owner}:{user.path[1:]}{user.name}")
+        arn = self.arn_of(USER, user)
+        values = {"aws:principalarn": (arn,), **_tag_values(user)}
+        policy = self._policy_of([(USER, user), *((GROUP, self.groups[name]) for name in user.groups)])
+        return IamPrincipal(self.account, names, arn, policy, self._boundary_of(user), values, is_external=False)
+
+    def role_principal(self, role: IamIdentity) -> IamPrincipal:
+        names = (self.owner, f"{self.owner}:{ROLE_MARK}{role.name}")
+        arn = self.arn_of(ROLE, role)
+        values = {"aws:principalarn": (arn,), "aws:principaltype": ("AssumedRole",), "aws:username": ()}
+        policy, boundary = self._policy_of([(ROLE, role)]), self._boundary_of(role)
+        return IamPrincipal(self.account, names, arn, policy, boundary, values | _tag_values(role), is_external=False)
+
+    def external_principal(self, external: ExternalUser) -> IamPrincipal | None:
+        """Returns the policies of the IAM user and the external groups with the same names, or None without any."""
+        user = self.users.get(external.name.lower()) if external.name.isascii() else None
+        named = (self.groups.get(name.lower()) for name in external.groups if name.isascii())
+        holders = [(GROUP, group) for group in named if group is not None and group.path == EXTERNAL_PATH]
+        if user is not None:
+            holders += [(USER, user), *((GROUP, self.groups[name]) for name in user.groups)]
+        if not holders or external.account != self.account:
+            return None
+        return IamPrincipal(
+            self.account,
+            (self.owner, f"{self.owner}:{external.name}"),
+            self.arn(USER, external.name),
+            self._policy_of(holders),
+            None if user is None else self._boundary_of(user),
+            {} if user is None else _tag_values(user),
+            is_external=True,
+        )
+
+    def _policy_of(self, holders: Iterable[tuple[str, IamIdentity]]) -> AccessPolicy:
+        policies = []
+        for kind, holder in holders:
+            source = f"of the {kind} {holder.name}"
+            policies += [self._managed(arn, source) for arn in holder.attached]
+            for name, text in holder.inline.items():
+                policies.append(stored_identity_policy(text, self.owner, f"{name} {source}"))
+        return AccessPolicy(tuple(statement for policy in policies for statement in policy.statements))
+
+    def _boundary_of(self, identity: IamIdentity) -> AccessPolicy | None:
+        return self._managed(identity.boundary, "as the permissions boundary") if identity.boundary else None
+
+    def _managed(self, arn: str, source: str) -> AccessPolicy:
+        policy = self.policy(arn)
+        if policy is None:  # Only a later release can have attached an AWS-managed policy that this one lacks.
+            return UNREADABLE
+        return stored_identity_policy(policy.versions[policy.default].document, self.owner, f"{policy.name} {source}")
+
+    # The stored form
+
+    def dump(self) -> bytes:
+        return json.dumps([_FORMAT, self], default=_fields, separators=(",", ":")).encode()
+
+    @classmethod
+    def parse(cls, data: bytes) -> IamDirectory:
+        """Parses the result of dump(). Raises ValueError for a document of a later release."""
+        version, content = json.loads(data)
+        if version != _FORMAT:
+            raise ValueError(f"the directory has the format {version}, and this release reads the format {_FORMAT}")
+        for table in ("users", "groups", "roles"):
+            content[table] = {key: _identity(each) for key, each in content[table].items()}
+        content["policies"] = {key: _managed_policy(each) for key, each in content["policies"].items()}
+        content["providers"] = {key: IamProvider(**each) for key, each in content["providers"].items()}
+        return cls(**content)
+
+
+def _tag_values(entry: IamEntry) -> dict[str, tuple[str, ...]]:
+    return {PRINCIPAL_TAG + key.lower(): (value,) for key, value in entry.tags.items()}
+
+
+def _fields(value: Any) -> dict[str, object]:
+    return {name: getattr(value, name) for name in value.__dataclass_fields__}
+
+
+def _identity(content: dict[str, Any]) -> IamIdentity:
+    content["keys"] = {key_id: IamAccessKey(**each) for key_id, each in content["keys"].items()}
+    return IamIdentity(**content)
+
+
+def _managed_policy(content: dict[str, Any]) -> ManagedPolicy:
+    content["versions"] = {name: IamPolicyVersion(**each) for name, each in content["versions"].items()}
+    return ManagedPolicy(**content)

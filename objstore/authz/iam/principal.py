@@ -1,0 +1,58 @@
+"""The callers to whom identity policies apply. The module is pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from objstore.authz.policy.document import AccessPolicy, PolicyRequest, PolicyStatement
+
+EXTERNAL_USER = "objstore.external_user"
+"""The environ key of the ExternalUser that an auth filter has identified. It is absent for a cluster administrator."""
+PRINCIPAL = "objstore.principal"
+"""The environ key of the IamPrincipal of a request that uses an IAM user's access key or a role."""
+
+
+class ExternalUser(NamedTuple):
+    """A user of the ini file, of an LDAP directory or of Keystone.
+
+    account: The user's storage account, such as AUTH_test.
+    owner: The name of that account in ARNs.
+    name: The user's name, or the ID of a Keystone user.
+    groups: The user's groups, or the roles of a Keystone user.
+    """
+
+    account: str
+    owner: str
+    name: str
+    groups: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class IamPrincipal:
+    """A user or a role, with the policies that apply to it.
+
+    account: Its storage account.
+    names: Its names in ACLs and bucket policies. The first is the account's, and the second is its own.
+    policy: The statements of all its policies and those of its groups.
+    boundary: Its permissions boundary, which must also allow every request, or None.
+    values: Its condition values, by lower-case key.
+    is_external: Whether it is an ExternalUser, who keeps the rights that the auth filter grants.
+    """
+
+    account: str
+    names: tuple[str, ...]
+    arn: str
+    policy: AccessPolicy
+    boundary: AccessPolicy | None
+    values: Mapping[str, tuple[str, ...]]
+    is_external: bool
+
+    def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
+        """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""
+        found = self.policy.decisive(request)
+        if self.boundary is None or (found is not None and not found.allows):
+            return found
+        limit = self.boundary.decisive(request)
+        return found if limit is not None and limit.allows else limit

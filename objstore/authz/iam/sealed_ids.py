@@ -1,0 +1,44 @@
+"""The IDs of IAM access keys and of roles, which name their account and carry a checksum that only proxies can compute.
+
+    OBI or OBR, then base32 of:   7 random bytes | 8 bytes of HMAC-SHA256 | the account's name in UTF-8
+
+A proxy therefore knows whose directory to read without an index, and refuses an invented ID without any request.
+"""
+
+from __future__ import annotations
+
+import base64
+import hmac
+import secrets
+
+KEY_PREFIX, ROLE_PREFIX = "OBI", "OBR"
+OWNER_BYTES_MAX = 63
+"""The longest account name with which an ID stays within AWS's 128 characters."""
+_RANDOM_BYTES, _MAC_BYTES = 7, 8
+_ID_CHARACTERS_MAX = 128
+
+
+class SealedIds:
+    """key: A secret that all proxies share."""
+
+    def __init__(self, key: bytes) -> None:
+        self._key = key
+
+    def new(self, prefix: str, owner: str) -> str:
+        return self._id(prefix, secrets.token_bytes(_RANDOM_BYTES), owner.encode())
+
+    def owner_of(self, text: str) -> str | None:
+        """Returns the account that an ID names, or None if this cluster did not issue the ID."""
+        if not text.startswith((KEY_PREFIX, ROLE_PREFIX)) or len(text) > _ID_CHARACTERS_MAX or not text.isascii():
+            return None
+        prefix, encoded = text[: len(KEY_PREFIX)], text[len(KEY_PREFIX) :]
+        try:
+            data = base64.b32decode(encoded + "=" * (-len(encoded) % 8))
+        except ValueError:
+            return None
+        owner = data[_RANDOM_BYTES + _MAC_BYTES :]
+        return owner.decode() if hmac.compare_digest(self._id(prefix, data[:_RANDOM_BYTES], owner), text) else None
+
+    def _id(self, prefix: str, random: bytes, owner: bytes) -> str:
+        mac = hmac.digest(self._key, prefix.encode() + random + owner, "sha256")[:_MAC_BYTES]
+        return prefix + base64.b32encode(random + mac + owner).decode().rstrip("=")

@@ -1,0 +1,66 @@
+"""The proxy's service for IAM directories, as authorization and filters use it (proxy/identities/service.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol, TypeVar
+
+from objstore.authz.access_keys import AccessKey, UserDirectoryUnavailable
+from objstore.authz.iam.directory import IamDirectory
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
+from objstore.authz.iam.sealed_ids import SealedIds
+from objstore.core.errors import DomainError
+from objstore.http.wsgi.environ import Environ
+
+IDENTITIES = "objstore.identities"
+"""The environ key of the IdentityService. It is set before the first filter of a client pipeline runs."""
+T = TypeVar("T")
+
+
+class IdentitiesUnavailable(UserDirectoryUnavailable):
+    """An account's IAM directory could not be read or written."""
+
+
+class DirectoryChangeRefused(DomainError):
+    """A change of an IAM directory cannot be stored. The message says why."""
+
+    def __init__(self, message: str, *, is_too_large: bool = False) -> None:
+        super().__init__(message)
+        self.is_too_large = is_too_large
+
+
+class IdentityService(Protocol):
+    """Every method raises IdentitiesUnavailable. `owner` is an account's name in ARNs."""
+
+    ids: SealedIds
+
+    def find(self, key_id: str) -> AccessKey | None:
+        """Returns the active IAM access key with this ID, or for a role's ID the key that seals its sessions."""
+
+    def principal(self, environ: Environ, user: ExternalUser) -> IamPrincipal | None:
+        """Returns the identity policies of an external user, or None if the user's account has none for the user."""
+
+    def directory(self, owner: str, *, fresh: bool = False) -> IamDirectory | None:
+        """Returns an account's directory, which must not be changed, or None if it has none.
+
+        fresh: Include every change that was acknowledged before this call. Otherwise it may be a second old.
+        """
+
+    def change(self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
+        """Applies a function to a copy of the current directory, stores the copy, and returns the function's result.
+
+        The function is called again if another change intervenes. If it raises, nothing is stored. Raises
+        DirectoryChangeRefused.
+        """
+
+    def is_external(self, user: str) -> bool:
+        """Returns whether an auth filter has a user with this account:user name."""
+
+
+def principal_of(environ: Environ) -> IamPrincipal | None:
+    """Returns the caller's identity policies, or None if the caller has none. Raises UserDirectoryUnavailable."""
+    user: ExternalUser | None = environ.get(EXTERNAL_USER)
+    if user is None:
+        return environ.get(PRINCIPAL)
+    service: IdentityService | None = environ.get(IDENTITIES)
+    return None if service is None else service.principal(environ, user)

@@ -1,0 +1,205 @@
+"""The worker's implementation of IdentityService (authz/iam/service.py).
+
+Whether an external user can have identity policies is recorded in the system metadata of the user's storage account,
+which the proxy has cached anyway. Requests of accounts that do not use IAM therefore never read a directory.
+"""
+
+from __future__ import annotations
+
+import hmac
+import random
+import secrets
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple, TypeVar
+
+from objstore.authz.access_keys import AccessKey, CombinedAccessKeys, Identify
+from objstore.authz.iam.directory import IamDirectory
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
+from objstore.authz.iam.sealed_ids import SealedIds
+from objstore.authz.iam.service import DirectoryChangeRefused, IdentitiesUnavailable
+from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
+from objstore.authz.key_tokens import LIMITED
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, InfoService, WSGIApp
+from objstore.proxy.identities.cache import CachedDirectory, DirectoryCache
+from objstore.proxy.identities.store import MARK, DirectoryStore
+from objstore.proxy.services import Services
+from objstore.runtime import green
+
+T = TypeVar("T")
+_MARK_S = 0.5
+_NEW_KEY_S = 0.05
+"""A key that the cached directory lacks may be new. The directory is read again if it is older than this."""
+_CACHED_MAX = 10_000
+_CHANGE_S, _PAUSE_S = 30.0, 0.05
+_CHANGES_KEPT = 32
+_OTHER_CREDENTIALS = (
+    EXTERNAL_USER, IDENTITY, SERVICE_IDENTITY, RESELLER,
+    "HTTP_X_AUTH_TOKEN", "HTTP_X_SERVICE_TOKEN", "HTTP_X_STORAGE_TOKEN",
+)  # fmt: skip
+
+
+class _Mark(NamedTuple):
+    """Whether a storage account may have a directory."""
+
+    is_set: bool
+    until_s: float
+    stamp: int
+
+
+class StoredIdentities:
+    """external_users: The users of the pipeline's auth filters."""
+
+    def __init__(self, services: Services, infos: InfoService, app: WSGIApp) -> None:
+        cluster = services.cluster
+        derive = partial(_derived, cluster.secrets.prefix + b"\0" + cluster.secrets.suffix)
+        self._services = services
+        self._infos = infos
+        self._sessions_key = derive("sessions")
+        self._store = DirectoryStore(app, derive("directories"), cluster.limits.auto_create_account_prefix)
+        self._cache = DirectoryCache(services, self._store)
+        self._marks: dict[str, _Mark] = {}
+        self._changing: dict[str, green.Future] = {}
+        self.ids = SealedIds(derive("ids"))
+        self.external_users = CombinedAccessKeys()
+
+    def directory(self, owner: str, *, fresh: bool = False) -> IamDirectory | None:
+        return (self._cache.current(owner, 0.0) if fresh else self._cache.current(owner)).stored.directory
+
+    def is_external(self, user: str) -> bool:
+        return self.external_users.named(user) is not None
+
+    # IAM users and roles
+
+    def find(self, key_id: str) -> AccessKey | None:
+        owner = self.ids.owner_of(key_id)
+        if owner is None:
+            return None
+        return self._key(self._cache.current(owner), key_id) or self._key(
+            self._cache.current(owner, _NEW_KEY_S), key_id
+        )
+
+    def named(self, user: str) -> Identify | None:
+        """Returns the Identify of account:user or account:role/name. Raises IdentitiesUnavailable."""
+        owner, _, name = user.partition(":")
+        directory = self.directory(owner) if owner.isprintable() else None
+        if directory is None:
+            return None
+        if name.startswith("role/"):
+            role = directory.roles.get(name.removeprefix("role/").lower())
+            return None if role is None else partial(_identify, directory.role_principal(role))
+        found = directory.users.get(name.lower())
+        return None if found is None else partial(_identify, directory.user_principal(found))
+
+    def _key(self, cached: CachedDirectory, key_id: str) -> AccessKey | None:
+        known, directory = cached.keys.get(key_id), cached.stored.directory
+        if known is not None or directory is None:
+            return known
+        found = _credentials(directory, key_id)
+        if found is None:
+            return None
+        principal, secret = found
+        session_key = _derived(self._sessions_key, f"{key_id}\0{secret}")
+        owner, user, identify = directory.owner, principal.names[1], partial(_identify, principal)
+        cached.keys[key_id] = AccessKey(key_id, secret, directory.account, owner, user, identify, lambda: session_key)
+        return cached.keys[key_id]
+
+    # External users
+
+    def principal(self, environ: Environ, user: ExternalUser) -> IamPrincipal | None:
+        if not self._is_marked(environ, user.account):
+            return None
+        try:
+            return _external_principal(self._cache.current(user.owner), user)
+        except IdentitiesUnavailable:
+            known = self._cache.last_known(user.owner)
+            if known is None or _external_principal(known, user) is not None:
+                raise
+            return None
+
+    def _is_marked(self, environ: Environ, account: str) -> bool:
+        """Returns whether an account may have a directory. While its servers are down, the last result stands."""
+        clock, mark = self._services.clock, self._marks.get(account)
+        stamp = self._services.generations.current("/" + account)
+        if mark is not None and mark.stamp == stamp and clock.monotonic() < mark.until_s:
+            return mark.is_set
+        info = self._infos.account(environ, account)
+        if info.exists or info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
+            is_set = MARK in info.sysmeta
+        else:
+            is_set = mark is None or mark.is_set
+        if len(self._marks) >= _CACHED_MAX:
+            del self._marks[next(iter(self._marks))]
+        self._marks[account] = _Mark(is_set, clock.monotonic() + _MARK_S, stamp)
+        return is_set
+
+    # Changes
+
+    def change(self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
+        # The changes of one worker take turns, so that only workers compete for the conditional write.
+        give_up_s = green.monotonic() + _CHANGE_S
+        while (running := self._changing.get(owner)) is not None:
+            running.wait()
+        self._changing[owner] = done = green.Future()
+        try:
+            return self._change(account, owner, apply, give_up_s)
+        finally:
+            del self._changing[owner]
+            done.set()
+
+    def _change(self, account: str, owner: str, apply: Callable[[IamDirectory], T], give_up_s: float) -> T:
+        attempts: dict[str, T] = {}
+        while green.monotonic() < give_up_s:
+            stored = self._store.read(owner)
+            directory = stored.directory or IamDirectory(account, owner)
+            if directory.account != account:
+                raise DirectoryChangeRefused(f"The name {owner} in ARNs belongs to the account {directory.account}.")
+            for change_id in attempts.keys() & directory.changes:
+                return attempts[change_id]
+            change_id = secrets.token_hex(8)
+            attempts[change_id] = apply(directory)
+            directory.changes = [*directory.changes, change_id][-_CHANGES_KEPT:]
+            # The mark comes first. Without it, a Deny for an external user would be stored and not applied.
+            if not stored.etag or MARK not in self._infos.account({}, account).sysmeta:
+                self._store.prepare(account, owner)
+            try:
+                if self._store.write(directory, stored.etag):
+                    return attempts[change_id]
+            finally:
+                self._cache.invalidate(owner)
+            green.sleep(random.uniform(0, _PAUSE_S * min(len(attempts), 10)))
+        raise IdentitiesUnavailable(f"the IAM directory of the account {owner!r} is changed too often")
+
+
+def _derived(secret: bytes, purpose: str) -> bytes:
+    return hmac.digest(secret, f"objstore iam {purpose}".encode(), "sha256")
+
+
+def _credentials(directory: IamDirectory, key_id: str) -> tuple[IamPrincipal, str] | None:
+    """Returns the principal and the secret for the ID of an active key or of a role."""
+    for user in directory.users.values():
+        key = user.keys.get(key_id)
+        if key is not None:
+            return (directory.user_principal(user), key.secret) if key.is_active else None
+    role = next((each for each in directory.roles.values() if each.id == key_id), None)
+    return None if role is None else (directory.role_principal(role), role.secret)
+
+
+def _external_principal(cached: CachedDirectory, user: ExternalUser) -> IamPrincipal | None:
+    if user not in cached.principals:
+        if len(cached.principals) >= _CACHED_MAX:
+            cached.principals.clear()
+        directory = cached.stored.directory
+        cached.principals[user] = None if directory is None else directory.external_principal(user)
+    return cached.principals[user]
+
+
+def _identify(principal: IamPrincipal, environ: Environ) -> None:
+    """Makes a request that of an IAM user or a role, whatever other credentials it carries."""
+    for key in _OTHER_CREDENTIALS:
+        environ.pop(key, None)
+    owner, name = principal.names[:2]
+    environ[PRINCIPAL] = principal
+    # With an empty reseller prefix, the group that has the account's name would own the account.
+    environ[REMOTE_USER] = f"{name},{LIMITED}" if owner == principal.account else f"{owner},{name},{LIMITED}"

@@ -1,0 +1,94 @@
+"""Roles. Their sessions are issued in s3/iam/role_sessions.py."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from objstore.authz.iam.directory import ROLE, IamIdentity
+from objstore.authz.iam.sealed_ids import ROLE_PREFIX
+from objstore.authz.policy.identity_policy import read_trust_policy
+from objstore.s3.iam.actions.attachments import check_no_policies, check_policy_exists, requested_boundary
+from objstore.s3.iam.actions.tags import authorize_creation, requested_tags
+from objstore.s3.iam.actions.users import list_identities, new_secret
+from objstore.s3.iam.call import IamAction, IamCall, encoded
+from objstore.s3.iam.query import Fields
+
+_TRUST_CHARACTERS_MAX = 4096
+_SESSION_S, _SESSION_MAX_S = 3600, 43200
+
+
+def _described(call: IamCall, role: IamIdentity) -> Fields:
+    fields = call.described(ROLE, role)
+    fields += [("AssumeRolePolicyDocument", encoded(role.trust)), ("MaxSessionDuration", role.session_s_max)]
+    return [*fields, ("Description", role.description)] if role.description else fields
+
+
+def _create(call: IamCall) -> Fields:
+    role = IamIdentity(
+        name=call.name(ROLE),
+        id=call.identities.ids.new(ROLE_PREFIX, call.directory.owner),
+        path=call.path(),
+        created_s=call.now_s,
+        description=call.description(),
+        tags=requested_tags(call),
+        boundary=requested_boundary(call),
+        session_s_max=call.parameters.number("MaxSessionDuration", _SESSION_S, _SESSION_MAX_S, _SESSION_S),
+        secret=new_secret(),
+    )
+    authorize_creation(call, ROLE, role, {"iam:permissionsboundary": (role.boundary,)} if role.boundary else {})
+    role.trust = call.document("AssumeRolePolicyDocument", read_trust_policy, _TRUST_CHARACTERS_MAX)
+    check_policy_exists(call, role.boundary)
+    call.check_new(ROLE, call.directory.roles, role.name)
+    call.directory.roles[role.name.lower()] = role
+    return [("Role", _described(call, role))]
+
+
+def _get(call: IamCall) -> Fields:
+    return [("Role", _described(call, call.identity(ROLE)))]
+
+
+def _list(call: IamCall) -> Fields:
+    return call.page("Roles", list_identities(ROLE, call), partial(_described, call))
+
+
+def _update(call: IamCall) -> Fields:
+    role = call.identity(ROLE)
+    role.description = call.description(role.description)
+    role.session_s_max = call.parameters.number("MaxSessionDuration", _SESSION_S, _SESSION_MAX_S, role.session_s_max)
+    return []
+
+
+def _update_description(call: IamCall) -> Fields:
+    role = call.identity(ROLE)
+    role.description = call.description()
+    return [("Role", _described(call, role))]
+
+
+def _update_trust(call: IamCall) -> None:
+    role = call.identity(ROLE)
+    role.trust = call.document("PolicyDocument", read_trust_policy, _TRUST_CHARACTERS_MAX)
+
+
+def _delete(call: IamCall) -> None:
+    role = call.identity(ROLE)
+    check_no_policies(ROLE, role)
+    del call.directory.roles[role.name.lower()]
+
+
+def _no_instance_profiles(call: IamCall) -> Fields:
+    """Tools list these before they delete a role."""
+    call.identity(ROLE)
+    return call.page("InstanceProfiles", {}, str)
+
+
+ACTIONS: Mapping[str, IamAction] = {
+    "CreateRole": _create,
+    "GetRole": _get,
+    "ListRoles": _list,
+    "UpdateRole": _update,
+    "UpdateRoleDescription": _update_description,
+    "UpdateAssumeRolePolicy": _update_trust,
+    "DeleteRole": _delete,
+    "ListInstanceProfilesForRole": _no_instance_profiles,
+}

@@ -1,0 +1,63 @@
+"""The authenticated caller of an IAM or STS action, and the decision of the caller's identity policies."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from objstore.authz.access_keys import AccessKey, CredentialSession
+from objstore.authz.condition_values import ConditionValues
+from objstore.authz.iam.principal import IamPrincipal
+from objstore.authz.iam.service import principal_of
+from objstore.authz.policy.document import PolicyRequest
+from objstore.authz.s3_acl import arn_of
+from objstore.http.wsgi.environ import SESSION, Environ
+
+ActionValues = Mapping[str, Sequence[str]]
+"""The condition values that belong to an action, by lower-case key."""
+
+
+@dataclass(frozen=True, slots=True)
+class IamCaller:
+    """environ: A request that has been identified as the caller's.
+    account, owner: The storage account that the caller acts on, and its name in ARNs.
+    user: The caller as account:user.
+    is_administrator: Whether the caller needs no policy.
+    principal: The caller's identity policies, if there are any.
+    """
+
+    environ: Environ
+    account: str
+    owner: str
+    user: str
+    is_administrator: bool
+    principal: IamPrincipal | None
+
+    @classmethod
+    def of_key(cls, environ: Environ, key: AccessKey) -> IamCaller:
+        """Returns the signer of a request. Raises UserDirectoryUnavailable."""
+        key.identify(environ)
+        is_administrator = key.is_administrator and key.session is None
+        return cls(environ, key.account, key.owner, key.user, is_administrator, principal_of(environ))
+
+    @property
+    def arn(self) -> str:
+        return arn_of(self.user) if self.principal is None else self.principal.arn
+
+    @property
+    def is_temporary(self) -> bool:
+        return SESSION in self.environ
+
+    def request(self, action: str, resource: str, values: ActionValues, owner: str = "") -> PolicyRequest:
+        """Returns an action as policies see it. owner: The account of the resource, if it is not the caller's."""
+        names = (self.owner, self.user) if self.principal is None else self.principal.names
+        common = ConditionValues(self.environ, names, owner or self.owner, {}, dict, self.principal)
+        return PolicyRequest(frozenset(names), action, resource, lambda key: values.get(key) or common(action, key))
+
+    def verdict(self, request: PolicyRequest) -> bool | None:
+        """Returns True if the caller's identity policies allow a request, False if they deny it, and otherwise None."""
+        session: CredentialSession | None = self.environ.get(SESSION)
+        if session is not None and session.policy is not None:
+            return False  # A session policy can allow only actions of S3.
+        statement = None if self.principal is None else self.principal.decisive(request)
+        return None if statement is None else statement.allows

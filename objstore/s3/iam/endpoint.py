@@ -1,0 +1,158 @@
+"""The two ways to call the IAM API. Both take the same form, and return the same XML.
+
+POST /                 signed for the service iam; acts on the signer's account
+POST /v1/ACCOUNT?iam   with a token, for the commands, the console and Keystone users
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+
+from objstore.authz import key_tokens
+from objstore.authz.evaluation import names_of
+from objstore.authz.iam.directory import IamDirectory
+from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
+from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
+from objstore.authz.iam.service import IDENTITIES, DirectoryChangeRefused, IdentityService, principal_of
+from objstore.authz.s3_acl import owner_of
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi import environ as keys
+from objstore.http.wsgi.environ import Environ, WSGIApp, client_path_of
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.subrequest import call, child_environ
+from objstore.s3.auth.authentication import Authentication
+from objstore.s3.call import read_whole_body
+from objstore.s3.iam.actions import attachments, policies, providers, roles, tags, users
+from objstore.s3.iam.call import IamAction, IamCall
+from objstore.s3.iam.caller import IamCaller
+from objstore.s3.iam.query import (
+    BODY_BYTES_MAX,
+    Fields,
+    QueryParameters,
+    QueryRefused,
+    form_of,
+    invalid,
+    not_supported,
+    query_response,
+)
+
+ACTIONS: Mapping[str, IamAction] = {
+    name: action
+    for module in (attachments, policies, providers, roles, tags, users)
+    for name, action in module.ACTIONS.items()
+}
+_VERSION = "2010-05-08"
+_NAMESPACE = f"https://iam.amazonaws.com/doc/{_VERSION}/"
+_SCOPE = "/iam/aws4_request"
+_OWNER = re.compile(r"(?!aws$)\w[\w+=.@-]*")
+"""The account names that can stand in ARNs and policies without quoting. `aws` is the account of AWS's policies."""
+
+
+def is_signed_iam_request(environ: Environ) -> bool:
+    return (
+        environ["REQUEST_METHOD"] == "POST"
+        and environ["PATH_INFO"] == "/"
+        and _SCOPE in environ.get("HTTP_AUTHORIZATION", "")
+    )
+
+
+def is_token_iam_request(environ: Environ) -> bool:
+    if environ.get("QUERY_STRING") not in ("iam", "iam=") or environ["REQUEST_METHOD"] != "POST":
+        return False
+    path = client_path_of(environ)
+    return path is not None and path.account is not None and path.container is None
+
+
+class IamEndpoint:
+    """app: The rest of the pipeline, whose auth filters verify tokens.
+    issuers: The OpenID Connect issuers that the operator has configured.
+    """
+
+    def __init__(self, app: WSGIApp, issuers: Collection[str]) -> None:
+        self._app = app
+        self._issuers = issuers
+
+    def respond_to_signed(self, environ: Environ, authentication: Authentication, now_s: float) -> Response:
+        def signer(body: bytes) -> IamCaller:
+            return IamCaller.of_key(environ, authentication.signed_for_query(environ, body, now_s, "iam"))
+
+        return query_response(environ, _NAMESPACE, partial(self._run, environ, signer, now_s))
+
+    def respond_to_token(self, environ: Environ, now_s: float) -> Response:
+        run = partial(self._run, environ, lambda body: self._token_caller(environ), now_s)
+        return query_response(environ, _NAMESPACE, run)
+
+    def _token_caller(self, environ: Environ) -> IamCaller:
+        """Lets the auth filters identify the caller, in a HEAD of the account. Raises QueryRefused."""
+        path = client_path_of(environ)
+        assert path is not None and path.account is not None
+        account, probe = path.account, child_environ(environ, "HEAD", environ["PATH_INFO"], source="IAM")
+        response = call(self._app, probe)
+        response.discard()
+        if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            raise QueryRefused("ServiceUnavailable", "The token could not be verified. Try again.")
+        names = names_of(probe, "") if keys.AUTHORIZE in probe else ()
+        user = next((name for name in names if ":" in name), None)
+        if user is None:
+            refused = QueryRefused("InvalidClientTokenId", "The request needs a valid X-Auth-Token.")
+            refused.status = HTTPStatus.UNAUTHORIZED
+            raise refused
+        # The auth filter decides ownership by itself here, so that no Deny can lock an owner out.
+        is_owner = probe[keys.AUTHORIZE](Request(probe)) is None and bool(probe.get(keys.OWNER))
+        is_administrator = is_owner and not key_tokens.is_limited(probe)
+        home: ExternalUser | IamPrincipal | None = probe.get(EXTERNAL_USER) or probe.get(PRINCIPAL)
+        owner = user.partition(":")[0]
+        if home is not None and home.account == account:
+            return IamCaller(probe, account, owner, user, is_administrator, principal_of(probe))
+        if is_administrator and probe.get(keys.RESELLER):
+            return IamCaller(probe, account, owner_of(account), user, True, None)
+        raise QueryRefused("AccessDenied", "Only a cluster administrator can manage the identities of another account.")
+
+    def _run(self, environ: Environ, identify: Callable[[bytes], IamCaller], now_s: float) -> tuple[str, Fields | None]:
+        body = read_whole_body(environ, environ["wsgi.input"], BODY_BYTES_MAX)
+        caller = identify(body)
+        form = form_of(body)
+        name = form.get("Action", "")
+        identities: IdentityService | None = environ.get(IDENTITIES)
+        if name not in ACTIONS or identities is None:
+            raise not_supported(f"the action {name[:64]!r}")
+        if form.get("Version") != _VERSION:
+            raise invalid(f"Version must be {_VERSION}.")
+        _check_caller(caller)
+
+        def apply(directory: IamDirectory) -> Fields | None:
+            iam_call = IamCall(name, QueryParameters(form), caller, directory, identities, self._issuers, int(now_s))
+            result = ACTIONS[name](iam_call)
+            assert iam_call.is_authorized, f"{name} has not authorized its caller"
+            iam_call.parameters.check_all_read(name)
+            return result
+
+        if name.startswith(("Get", "List")):
+            found = identities.directory(caller.owner, fresh=True)
+            is_own = found is not None and found.account == caller.account
+            return name, apply(found if found is not None and is_own else IamDirectory(caller.account, caller.owner))
+        try:
+            return name, identities.change(caller.account, caller.owner, apply)
+        except DirectoryChangeRefused as error:
+            raise QueryRefused("LimitExceeded" if error.is_too_large else "InvalidInput", str(error)) from None
+
+
+def _check_caller(caller: IamCaller) -> None:
+    """Refuses callers who can perform no action, before the directory is read. Raises QueryRefused."""
+    principal = caller.principal
+    if not caller.is_administrator and principal is None:
+        raise QueryRefused(
+            "AccessDenied",
+            f"{caller.arn} is not authorized to use IAM. This needs an identity policy, or credentials of an account "
+            "owner that do not expire. With a token, log in as account:user with the user's key.",
+        )
+    if caller.is_temporary and ":role/" not in caller.arn:
+        raise QueryRefused("AccessDenied", "Temporary credentials can use IAM only if they are a role's.")
+    if _OWNER.fullmatch(caller.owner) is None or len(caller.owner.encode()) > OWNER_BYTES_MAX:
+        raise invalid(
+            f"The account {caller.owner[:80]!r} cannot use IAM. Its name must have at most {OWNER_BYTES_MAX} bytes of "
+            "letters, digits and the characters _+=.@-, and must not be aws."
+        )

@@ -1,0 +1,147 @@
+"""Decides who may assume a role, by its trust policy, and issues its temporary credentials.
+
+A session is sealed with the role's own secret, so it ends when the role is deleted. Its permissions are those that the
+role has at the time of each request. Every function raises QueryRefused and UserDirectoryUnavailable.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from objstore.authz.access_keys import AccessKey
+from objstore.authz.condition_values import ConditionValues
+from objstore.authz.iam.directory import PROVIDER, ROLE, IamDirectory, IamIdentity
+from objstore.authz.iam.service import IDENTITIES, IdentityService
+from objstore.authz.policy.document import AccessPolicy, PolicyRequest
+from objstore.authz.policy.identity_policy import read_trust_policy
+from objstore.http.wsgi.environ import Environ
+from objstore.s3.auth import sessions
+from objstore.s3.iam.caller import ActionValues, IamCaller
+from objstore.s3.iam.openid import WebIdentity, provider_name
+from objstore.s3.iam.query import QueryRefused, invalid
+
+_ROLE_ARN = re.compile(r"arn:aws:iam::([\w+=.@-]{0,63}):role(/(?:[\w+=.@-]+/)*)([\w+=.@-]+)")
+_SESSION_CLAIMS = ("aud", "email", "preferred_username", "sub")
+"""The claims that a session keeps for its identity policies. A trust policy sees all claims."""
+_CLAIM_CHARACTERS_MAX = 255
+
+
+@dataclass(frozen=True, slots=True)
+class SessionRequest:
+    """What a client asks of a session. policy is '' or a valid session policy."""
+
+    name: str
+    policy: str
+    now_s: int
+    lifetime_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRole:
+    identities: IdentityService
+    directory: IamDirectory
+    role: IamIdentity
+
+    @property
+    def arn(self) -> str:
+        return self.directory.arn_of(ROLE, self.role)
+
+    @property
+    def trust(self) -> AccessPolicy:
+        return read_trust_policy(self.role.trust, self.directory.owner)
+
+
+def find_role(environ: Environ, arn: str, own_account: str = "") -> StoredRole | None:
+    """Returns the role with this ARN, or None. own_account: The account that an ARN without one means."""
+    identities: IdentityService | None = environ.get(IDENTITIES)
+    parts = _ROLE_ARN.fullmatch(arn) if len(arn) <= 2048 else None
+    if identities is None or parts is None or not (parts[1] or own_account):
+        return None
+    directory = identities.directory(parts[1] or own_account, fresh=True)
+    role = None if directory is None else directory.roles.get(parts[3].lower())
+    if directory is None or role is None or role.path != parts[2]:
+        return None
+    return StoredRole(identities, directory, role)
+
+
+def assume_with_key(
+    environ: Environ, key: AccessKey, found: StoredRole, asked: SessionRequest, external_id: str
+) -> tuple[AccessKey, sessions.TemporaryKey]:
+    """Returns the role's key and a session, which also ends when the signer's access key is revoked."""
+    caller = IamCaller.of_key(environ, key)
+    values = {"sts:rolesessionname": (asked.name,), "sts:externalid": (external_id,) if external_id else ()}
+    values |= {f"aws:resourcetag/{name.lower()}": (value,) for name, value in found.role.tags.items()}
+    request = caller.request("sts:AssumeRole", found.arn, values, found.directory.owner)
+    own, trust = caller.verdict(request), found.trust
+    # In the role's own account, a trust policy that names the caller needs no identity policy beside it.
+    is_named = key.account == found.directory.account and bool(trust.verdict(replace(request, delegating=key.owner)))
+    boundary = None if caller.principal is None else caller.principal.boundary
+    if boundary is not None and not boundary.verdict(request):
+        own = False
+    if own is False or not trust.verdict(request) or not (own or is_named or caller.is_administrator):
+        raise not_assumable(caller.arn, found.arn)
+    return _issue(found, asked, {}, (key.id, sessions.fingerprint(key)))
+
+
+def assume_with_web_identity(
+    environ: Environ, identity: WebIdentity, arn: str, asked: SessionRequest
+) -> tuple[AccessKey, sessions.TemporaryKey, str]:
+    """Returns the role's key, a session, and the client ID for which the token was accepted."""
+    name, found = provider_name(identity.issuer), find_role(environ, arn)
+    if found is None:
+        raise not_assumable("This web identity", arn)
+    provider = found.directory.providers.get(name.lower())
+    if provider is None:
+        raise QueryRefused("InvalidIdentityToken", f"The role's account has no OpenID Connect provider {name}.")
+    audience = next((each for each in identity.audiences if each in provider.client_ids), None)
+    if audience is None:
+        raise QueryRefused("InvalidIdentityToken", f"The token's audience is not among the client IDs of {name}.")
+    provider_arn = found.directory.arn_of(PROVIDER, provider)
+    claims = _claim_values(name, {**identity.claims, "aud": audience})
+    values = {**claims, "sts:rolesessionname": (asked.name,), "aws:federatedprovider": (provider_arn,)}
+    action, common = "sts:AssumeRoleWithWebIdentity", ConditionValues(environ, (), found.directory.owner, {}, dict)
+    request = PolicyRequest(frozenset({provider_arn}), action, arn, lambda key: values.get(key) or common(action, key))
+    # {"AWS": "*"} means every signer. Only a statement that names the provider admits its users.
+    statements = tuple(each for each in found.trust.statements if not each.allows or provider_arn in each.principals)
+    if not AccessPolicy(statements).verdict(request):
+        raise not_assumable("This web identity", arn)
+    kept = {key: claims[key] for claim in _SESSION_CLAIMS if (key := f"{name.lower()}:{claim}") in claims}
+    if any(sum(map(len, each)) > _CLAIM_CHARACTERS_MAX for each in kept.values()):
+        why = f"The claims {', '.join(_SESSION_CLAIMS)} can have at most {_CLAIM_CHARACTERS_MAX} characters each."
+        raise QueryRefused("InvalidIdentityToken", why)
+    return *_issue(found, asked, {**kept, "aws:federatedprovider": (provider_arn,)}, None), audience
+
+
+def not_assumable(who: str, arn: str) -> QueryRefused:
+    """Returns the same error for a role that does not exist and for one that does not trust the caller."""
+    why = "The role must exist, its trust policy must allow the caller, and no identity policy may forbid it."
+    return QueryRefused("AccessDenied", f"{who} cannot assume the role {arn[:256]}. {why}")
+
+
+def _claim_values(provider: str, claims: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
+    """Returns the claims as condition values. An address that the provider has not verified is left out."""
+    values = {}
+    # Keys ignore case. Lower-case claims come last, so that a custom claim `Sub` cannot stand in for `sub`.
+    for claim, value in sorted(claims.items(), key=lambda pair: pair[0] == pair[0].lower()):
+        items = [each for each in (value if isinstance(value, list) else [value]) if isinstance(each, str | int)]
+        values[f"{provider}:{claim}".lower()] = tuple(str(x).lower() if isinstance(x, bool) else str(x) for x in items)
+    if claims.get("email_verified") in (False, "false"):
+        values.pop(f"{provider}:email".lower(), None)
+    return values
+
+
+def _issue(
+    found: StoredRole, asked: SessionRequest, values: ActionValues, parent: tuple[str, str] | None
+) -> tuple[AccessKey, sessions.TemporaryKey]:
+    role = found.role
+    if asked.lifetime_s > role.session_s_max:
+        raise invalid(f"DurationSeconds exceeds the role's MaxSessionDuration of {role.session_s_max}.")
+    key = found.identities.find(role.id)
+    if key is None:
+        raise not_assumable("The caller", found.arn)
+    values = {**values, "aws:userid": (f"{role.id}:{asked.name}",)}
+    until_s = asked.now_s + asked.lifetime_s
+    return key, sessions.issue(key, asked.now_s, until_s, asked.name, asked.policy, values=values, parent=parent)

@@ -1,0 +1,108 @@
+"""The stored directories: concurrent changes, other nodes, failures, and the cost to those who do not use them."""
+
+from copy import copy
+
+import pytest
+
+from objstore.authz.iam.service import IdentitiesUnavailable
+from objstore.proxy.identities.cache import LEASE_S
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from objstore.runtime.shared_memory.generations import Generations
+from tests.s3.signing import Signer
+from tests.support.both_apis import Site
+from tests.support.clock import SimClock
+from tests.support.iam import Iam, allow, deny, new_name, policy
+
+
+class OtherNode(Site):
+    """A proxy that learns of no change through shared memory, and whose leases follow `clock`."""
+
+    def __init__(self, nodes, **users):
+        proxy = nodes.proxy()
+        super().__init__(proxy, **users)
+        self.clock, self.identities = SimClock(), proxy.app.access_keys
+        services = copy(self.identities._services)
+        services.clock, services.generations = self.clock, Generations()
+        self.identities._services = self.identities._cache._services = services
+
+
+def directory_requests(nodes):
+    return sum("/.iam/" in environ["PATH_INFO"] for *_, environ in nodes.seen)
+
+
+def test_another_node_refuses_a_revoked_key_after_its_lease(nodes, iam, bucket):
+    other, (name, signer) = OtherNode(nodes), iam.user(allow("s3:*"))
+    assert other.s3(signer, "GET", f"/{bucket}/a").status == 200
+    reads = directory_requests(nodes)
+    assert other.s3(signer, "GET", f"/{bucket}/a").status == 200
+    assert directory_requests(nodes) == reads
+    iam("DeleteAccessKey", UserName=name, AccessKeyId=signer.access)
+    other.clock.advance(LEASE_S + 0.01)
+    assert LEASE_S < 1 and other.s3(signer, "GET", f"/{bucket}/a").status == 403
+
+
+def test_concurrent_changes_through_several_nodes_are_all_kept(nodes, iam):
+    clients, path = [iam, Iam(Site(nodes.proxy())), Iam(Site(nodes.proxy()))], f"/{new_name()}/"
+
+    def create(number):
+        return clients[number % 3].attempt("CreateUser", UserName=f"{path[1:-1]}-{number // 2}", Path=path).code
+
+    assert sorted(bounded_map(12, create, range(12))) == [""] * 6 + ["EntityAlreadyExists"] * 6
+    assert len(iam("ListUsers", PathPrefix=path).all("UserName")) == 6
+
+
+def test_invented_keys_cause_no_request_and_revoked_ones_a_bounded_number(nodes, iam):
+    other, (name, signer) = OtherNode(nodes), iam.user()
+    iam("DeleteAccessKey", UserName=name, AccessKeyId=signer.access)
+    seen, altered = len(nodes.seen), signer.access[:5] + "AB"[signer.access[5] == "A"] + signer.access[6:]
+    for key_id in (altered, "OBI", "OBI" + "A" * 40, "OBR1", signer.access + "A"):
+        assert other.s3(Signer(key_id, "secret"), "GET", "/").status == 403
+    assert len(nodes.seen) == seen
+    other.s3(signer, "GET", "/")
+    seen = len(nodes.seen)
+    assert [other.s3(signer, "GET", "/").status for _ in range(5)] == [403] * 5
+    assert len(nodes.seen) == seen
+
+
+def test_an_account_without_iam_never_reads_a_directory(nodes):
+    site, reads = OtherNode(nodes, users={"user_plain_owner": "secret .admin"}), directory_requests(nodes)
+    for method, target in (("PUT", "/plain"), ("PUT", "/plain/a"), ("GET", "/plain/a"), ("GET", "/")):
+        assert site.s3("plain:owner", method, target).status == 200
+        site.clock.advance(5)
+    assert directory_requests(nodes) == reads
+
+
+def test_an_unreadable_directory_stops_only_the_users_who_have_policies(nodes, iam, bucket, monkeypatch):
+    other, (_, signer) = OtherNode(nodes), iam.user(allow("s3:*"))
+    iam("CreateUser", UserName="member")
+    iam("PutUserPolicy", UserName="member", PolicyName="own", PolicyDocument=policy(deny("s3:GetObject")))
+
+    def statuses():
+        other.clock.advance(LEASE_S + 0.01)
+        return [other.s3(who, "GET", f"/{bucket}/a").status for who in (signer, "main:member", "main:owner")]
+
+    def fail(*_):
+        raise IdentitiesUnavailable("the servers are down")
+
+    assert statuses() == [200, 403, 200]
+    with monkeypatch.context() as patch:
+        patch.setattr(other.identities._store, "read", fail)
+        assert statuses() == [503, 503, 200]
+        assert Iam(other).attempt("ListUsers").code == "ServiceUnavailable"
+    assert statuses() == [200, 403, 200]
+    iam("DeleteUserPolicy", UserName="member", PolicyName="own")
+    iam("DeleteUser", UserName="member")
+
+
+@pytest.mark.parametrize("path", ["", "/\0directories", "/\0directories/\0main"])
+def test_not_even_a_cluster_administrator_reaches_the_directories(site, iam, path):
+    iam.user()
+    headers = {"x-auth-token": site._token("main:root"), "x-backend-allow-reserved-names": "true"}
+    for method in ("GET", "PUT", "DELETE"):
+        assert site.request(method, f"/v1/.iam{path}", headers).status in (400, 403, 412)
+
+
+def test_no_secret_is_on_a_drive(nodes, iam):
+    name, signer = iam.user(name="a-user-whose-name-is-unmistakable")
+    stored = b"".join(path.read_bytes() for path in nodes.device_root(0).rglob("*.data"))
+    assert b"gAAAA" in stored and signer.secret.encode() not in stored and name.encode() not in stored

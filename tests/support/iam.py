@@ -1,0 +1,161 @@
+"""Clients of the IAM API and of STS for an in-process Site, and an OpenID Connect provider on loopback."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import threading
+import time
+from dataclasses import dataclass, replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlencode
+from xml.etree.ElementTree import fromstring
+
+import jwt
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from tests.s3.signing import Signer
+
+OWNER = "main:owner"
+FORM = "application/x-www-form-urlencoded; charset=utf-8"
+_numbers = itertools.count()
+
+
+def new_name(prefix="name"):
+    return f"{prefix}-{next(_numbers)}"
+
+
+def policy(*statements):
+    return json.dumps({"Version": "2012-10-17", "Statement": list(statements)})
+
+
+def allow(action, resource="*", **more):
+    return {"Effect": "Allow", "Action": action, "Resource": resource, **more}
+
+
+def deny(action, resource="*", **more):
+    return allow(action, resource, **more) | {"Effect": "Deny"}
+
+
+def trusting(principal, action="sts:AssumeRole", **more):
+    return policy({"Effect": "Allow", "Principal": principal, "Action": action, **more})
+
+
+@dataclass
+class Result:
+    """A response of the query protocol. result["Name"] is the text of the first element of that name."""
+
+    status: int
+    body: bytes
+
+    def all(self, name):
+        return [each.text for each in fromstring(self.body).iter() if each.tag.rpartition("}")[2] == name]
+
+    def __getitem__(self, name):
+        assert self.all(name), self.body
+        return self.all(name)[0]
+
+    @property
+    def code(self):
+        return "" if self.status == 200 else self["Code"]
+
+    @property
+    def signer(self):
+        """The credentials in the response."""
+        return Signer(self["AccessKeyId"], self["SecretAccessKey"], token="".join(self.all("SessionToken")))
+
+
+def form(action, version="2010-05-08", **parameters):
+    """Encodes a request. A double underscore in a parameter's name stands for a dot."""
+    named = {name.replace("__", "."): value for name, value in parameters.items()}
+    return urlencode({"Action": action, "Version": version, **named}).encode()
+
+
+class Iam:
+    """Calls IAM and STS as `who`, which is account:user or a Signer."""
+
+    def __init__(self, site, who=OWNER):
+        self.site = site
+        self.signer = who if isinstance(who, Signer) else Signer(who, "secret")
+
+    def attempt(self, action, **parameters):
+        return self._send("iam", form(action, **parameters))
+
+    def __call__(self, action, **parameters):
+        result = self.attempt(action, **parameters)
+        assert result.status == 200, result.body
+        return result
+
+    def sts(self, action, **parameters):
+        return self._send("sts", form(action, "2011-06-15", **parameters))
+
+    def _send(self, service, body):
+        answer = self.site.s3(replace(self.signer, service=service), "POST", "/", body, content_type=FORM)
+        return Result(answer.status, answer.body)
+
+    def user(self, *statements, name=None, **parameters):
+        """Creates a user with an inline policy and an access key. Returns the name and the Signer."""
+        name = name or new_name("user")
+        self("CreateUser", UserName=name, **parameters)
+        if statements:
+            self("PutUserPolicy", UserName=name, PolicyName="own", PolicyDocument=policy(*statements))
+        return name, self("CreateAccessKey", UserName=name).signer
+
+    def role(self, trust, *statements):
+        """Creates a role with an inline policy, and returns its ARN."""
+        name = new_name("role")
+        arn = self("CreateRole", RoleName=name, AssumeRolePolicyDocument=trust)["Arn"]
+        if statements:
+            self("PutRolePolicy", RoleName=name, PolicyName="own", PolicyDocument=policy(*statements))
+        return arn
+
+    def managed(self, *statements):
+        return self("CreatePolicy", PolicyName=new_name("policy"), PolicyDocument=policy(*statements))["Arn"]
+
+
+class MockIssuer:
+    """Serves a discovery document and a key set, and signs tokens. `requests` has the paths that it has served."""
+
+    def __init__(self):
+        self.keys = {"first": ec.generate_private_key(ec.SECP256R1())}
+        self.requests = []
+        self.discovery = {}
+        self.is_down = False
+        issuer = self
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self):
+                issuer.requests.append(self.path)
+                body = json.dumps(issuer._document(self.path)).encode()
+                self.send_response(503 if issuer.is_down else 200)
+                self.send_header("Content-Length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body)
+
+            def log_message(self, *_):
+                pass
+
+        self._server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.name = f"127.0.0.1:{self._server.server_port}/realm"
+        self.url = f"http://{self.name}"
+
+    def __enter__(self):
+        threading.Thread(target=self._server.serve_forever, args=(0.02,), daemon=True).start()
+        return self
+
+    def __exit__(self, *_):
+        self._server.shutdown()
+        self._server.server_close()
+
+    def _document(self, path):
+        if path.endswith("/keys"):
+            public = jwt.algorithms.ECAlgorithm.to_jwk
+            return {"keys": [public(key.public_key(), as_dict=True) | {"kid": kid} for kid, key in self.keys.items()]}
+        return {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **self.discovery}
+
+    def token(self, key=None, algorithm="ES256", header=(), **claims):
+        """Returns an ID token. A claim that is None is left out."""
+        claims = {"iss": self.url, "sub": "ann", "aud": "app", "exp": int(time.time()) + 600, **claims}
+        present = {name: value for name, value in claims.items() if value is not None}
+        key = None if algorithm == "none" else key or self.keys["first"]
+        return jwt.encode(present, key, algorithm, {"kid": "first", **dict(header)})
