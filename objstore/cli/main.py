@@ -33,6 +33,7 @@ COMMANDS = {
     "env": "print the settings for aws, rclone, s3cmd, mc and swift",
     "down": "stop a running cluster",
     "user": "list, add and remove users; change and show their keys",
+    "iam": "manage an account's users, groups, roles and policies, as aws iam does",
     "node": "stop, start, drain or remove a node; issue join tokens",
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
@@ -130,8 +131,8 @@ def _import_permanently(name: str) -> ModuleType:
 def _module_of(command: str) -> str:
     if command in _SUBCOMMANDS:
         return f"objstore.cli.objects.{command.replace(' ', '_')}"
-    if command == "doctor":
-        return "objstore.cli.doctor.command"
+    if command in ("doctor", "iam"):
+        return f"objstore.cli.{command}.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"
 
 

@@ -16,6 +16,7 @@ example:
   objstore access photos                               show what anonymous clients may do
   objstore access photos family:bob                    show what this user may do
   objstore access photos/2026/cat.jpg family:bob       check one object, which a policy or an ACL may single out
+  objstore access photos family:role/backup            show what the sessions of a role may do
   objstore access photos family:bob --account AUTH_x   check another account (cluster administrators only)
 
 For a container, read, write and delete refer to objects that no rule names individually.
