@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from objstore.authz.iam.principal import PRINCIPAL
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
@@ -58,7 +59,7 @@ class SwiftSubresources:
     def _execute(self, environ: Environ, account: str, target: S3Target, query: Mapping[str, str]) -> Response:
         """Runs the S3 operation. Raises S3Error."""
         token = environ.get(_TOKEN)
-        if not token:
+        if not token and PRINCIPAL not in environ:  # The filter has already consumed the token of a role's session.
             raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
         method = _method(environ, query)
         s3_query = _s3_query(query)
@@ -68,7 +69,8 @@ class SwiftSubresources:
         check_headers(s3_environ)
 
         def with_token(child: Environ, start_response: StartResponse) -> Iterable[bytes]:
-            child[_TOKEN] = token  # S3Call.forward() drops the headers of the Swift API.
+            if token:
+                child[_TOKEN] = token  # S3Call.forward() drops the headers of the Swift API.
             return self._app(child, start_response)
 
         payload = payload_of(s3_environ, None)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_grants import granted_buckets
-from objstore.authz.evaluation import denial_by_session
+from objstore.authz.evaluation import denial_by_session, denial_on_account
+from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import Permission
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.timestamp import Timestamp
@@ -70,12 +72,18 @@ def list_buckets(call: S3Call) -> Response:
 
 
 def _granted_names(call: S3Call) -> list[str]:
-    """Returns the sorted names of the buckets in which the signer has own rights, unless a session forbids listing."""
+    """Returns the sorted names of the buckets in which the signer has own rights, unless a policy forbids listing."""
     assert call.signed is not None
     key = call.signed.key
+    listing = Request(child_environ(call.environ, "GET", wsgi_of(f"/v1/{key.account}"), source=SOURCE))
+    try:
+        principal = principal_of(call.environ)
+    except UserDirectoryUnavailable:
+        raise S3Error("ServiceUnavailable") from None
+    if principal is not None and denial_on_account(listing, principal, lambda request: None) is not None:
+        return []
     if key.session is not None and key.session.policy is not None:
-        listing = child_environ(call.environ, "GET", wsgi_of(f"/v1/{key.account}"), source=SOURCE)
-        if denial_by_session(Request(listing), key.session.policy) is not None:
+        if denial_by_session(listing, key.session.policy, principal) is not None:
             return []
     return list(granted_buckets(call.environ.get(keys.REMOTE_USER, "").split(","), key.account))
 

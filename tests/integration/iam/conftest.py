@@ -7,6 +7,7 @@ from tests.support.storage_nodes import StorageNodes
 MORE_USERS = {
     "user_main_root": "secret .reseller_admin",
     "user_main_auditor": "secret auditors",
+    "user_main_reader": "secret .read:granted",
     "user_main_second": "secret .admin",
     "access_key_EXPIRING": "main:owner a-secret-of-some-length until=2999-01-01T00:00:00Z",
 }

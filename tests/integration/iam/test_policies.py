@@ -80,6 +80,20 @@ def test_full_access_covers_the_life_of_a_bucket(site, iam):
     assert site.s3(signer, "DELETE", f"/{bucket}").status == 204
 
 
+def test_an_acl_from_an_iam_user_replaces_the_containers_lists(site, iam):
+    signer, bucket = iam.user(allow("s3:PutBucketAcl"))[1], site.bucket()
+    site.swift("main:owner", "POST", f"/{bucket}", x_container_read=".r:*,.rlistings")
+    assert site.s3(signer, "PUT", f"/{bucket}?acl", x_amz_acl="private").status == 200
+    assert site.s3(None, "GET", f"/{bucket}").status == 403
+
+
+def test_a_deny_overrides_a_users_rights_in_named_buckets(site, iam):
+    site.s3("main:owner", "PUT", "/granted")
+    assert [site.s3("main:reader", "GET", target).status for target in ("/", "/granted")] == [200, 200]
+    with policies_for(iam, "reader", deny("s3:List*")):
+        assert [site.s3("main:reader", "GET", target).status for target in ("/", "/granted")] == [403, 403]
+
+
 def test_no_policy_reaches_beyond_s3_or_the_account(site, iam, bucket):
     _, signer = iam.user(allow("*"))
     assert site.swift("main:owner", "POST", "", x_account_meta_temp_url_key="key").status == 204

@@ -73,6 +73,11 @@ def test_only_a_roles_session_is_a_token_of_the_swift_api(site, iam, bucket):
     session = iam.sts("AssumeRole", RoleArn=iam.role(trusting({"AWS": "main"}), allow("s3:GetObject"))).signer
     assert [status(session), status(session, method="DELETE"), status(session, "wrong")] == [200, 403, 401]
     assert status(iam.sts("GetSessionToken").signer) == 401
+    manager = iam.sts("AssumeRole", RoleArn=iam.role(trusting({"AWS": "main"}), allow(["s3:Get*", "iam:List*"]))).signer
+    for signer, expected in ((manager, 200), (session, 403)):
+        token = {"x-auth-token": f"STS_{signer.secret}.{signer.token}"}
+        assert site.request("GET", f"/v1/AUTH_main/{bucket}", token, query="s3=versioning").status == expected
+        assert site.request("POST", "/v1/AUTH_main", token, form("ListUsers"), "iam").status == expected
 
 
 # Web identities
