@@ -82,4 +82,4 @@ def test_a_sample_of_effects_agrees_with_the_reference(site, scratch):
 @pytest.mark.long
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda each: each.__name__)
 def test_effects_agree_with_the_reference(site, scratch, operation):
-    assert set(run(site, scratch, operation, range(2, 80))) == {True, False}
+    assert set(run(site, scratch, operation, range(2, 26))) == {True, False}

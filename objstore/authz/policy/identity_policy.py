@@ -30,7 +30,7 @@ _OF_IAM_AND_STS = frozenset(
     {"aws:tagkeys", "iam:permissionsboundary", "iam:policyarn", "iam:resourcetag/", "sts:externalid",
      "sts:rolesessionname"}
 )  # fmt: skip
-_OTHER_KEY = re.compile(r"[^\s,]+:[^\s,]+")
+_OTHER_KEY = re.compile(r"[^\s,:]+:[^\s,]+")
 """The key of another service, or a claim of an OpenID Connect provider, such as login.example.com:sub."""
 _TRUST_FIELDS = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", "Condition"})
 _EVERYTHING = PolicyPatterns(("*",), is_inverted=False)
