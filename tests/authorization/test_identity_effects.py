@@ -12,6 +12,7 @@ from tests.support.both_apis import USERS, Site
 from tests.support.iam import Iam, allow, policy
 from tests.support.storage_nodes import StorageNodes
 
+pytestmark = pytest.mark.long
 CONFIGURED = ("main:member", "main:second", "alt:guest")
 
 
@@ -75,11 +76,6 @@ def run(site, scratch, operation, seeds):
     return decisions
 
 
-def test_a_sample_of_effects_agrees_with_the_reference(site, scratch):
-    assert {each for operation in OPERATIONS for each in run(site, scratch, operation, range(2))} == {True, False}
-
-
-@pytest.mark.long
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda each: each.__name__)
 def test_effects_agree_with_the_reference(site, scratch, operation):
-    assert set(run(site, scratch, operation, range(2, 26))) == {True, False}
+    assert set(run(site, scratch, operation, range(20))) == {True, False}

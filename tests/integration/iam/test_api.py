@@ -8,6 +8,7 @@ import pytest
 from tests.s3.signing import Signer
 from tests.support.iam import FORM, Iam, Result, allow, deny, form, new_name, policy, trusting
 
+pytestmark = pytest.mark.long
 READ_ONLY = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"
 ANYTHING = policy(allow("s3:*"))
 

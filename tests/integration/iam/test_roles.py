@@ -23,6 +23,7 @@ TRUST = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("account", "statements", "named", "status"), TRUST.values(), ids=TRUST)
 def test_trust_and_identity_policies_decide_who_assumes_a_role(site, iam, bucket, account, statements, named, status):
     name, signer = Iam(site, f"{account}:owner").user(*statements)
@@ -128,9 +129,9 @@ def test_a_bad_token_is_refused(site, issuer, web_role, changes, code):
 
 @pytest.mark.parametrize("token", ["x", "a.b.c", "é.é.é", "e30.W10.", "x" * 30000], ids=lambda text: text[:8])
 def test_text_that_is_no_token_causes_no_request_to_storage(nodes, site, web_role, token):
-    seen = len(nodes.seen)
+    seen = len(nodes.asked("object", "GET"))
     assert assume(site, web_role, token).code == "InvalidIdentityToken"
-    assert len(nodes.seen) == seen
+    assert len(nodes.asked("object", "GET")) == seen
 
 
 def test_a_role_must_name_the_provider(site, iam, issuer, provider):

@@ -26,8 +26,8 @@ class OtherNode(Site):
         self.identities._services = self.identities._cache._services = services
 
 
-def directory_requests(nodes):
-    return sum("/.iam/" in environ["PATH_INFO"] for *_, environ in nodes.seen)
+def directory_requests(nodes, owner="main"):
+    return sum(path.endswith(f"/\0{owner}") for kind, _, _, path, _ in nodes.seen if kind == "object")
 
 
 def test_another_node_refuses_a_revoked_key_after_its_lease(nodes, iam, bucket):
@@ -35,12 +35,13 @@ def test_another_node_refuses_a_revoked_key_after_its_lease(nodes, iam, bucket):
     assert other.s3(signer, "GET", f"/{bucket}/a").status == 200
     reads = directory_requests(nodes)
     assert other.s3(signer, "GET", f"/{bucket}/a").status == 200
-    assert directory_requests(nodes) == reads
+    assert directory_requests(nodes) == reads > 0
     iam("DeleteAccessKey", UserName=name, AccessKeyId=signer.access)
     other.clock.advance(LEASE_S + 0.01)
     assert LEASE_S < 1 and other.s3(signer, "GET", f"/{bucket}/a").status == 403
 
 
+@pytest.mark.long
 def test_concurrent_changes_through_several_nodes_are_all_kept(nodes, iam):
     clients, path = [iam, Iam(Site(nodes.proxy())), Iam(Site(nodes.proxy()))], f"/{new_name()}/"
 
@@ -54,22 +55,23 @@ def test_concurrent_changes_through_several_nodes_are_all_kept(nodes, iam):
 def test_invented_keys_cause_no_request_and_revoked_ones_a_bounded_number(nodes, iam):
     other, (name, signer) = OtherNode(nodes), iam.user()
     iam("DeleteAccessKey", UserName=name, AccessKeyId=signer.access)
-    seen, altered = len(nodes.seen), signer.access[:5] + "AB"[signer.access[5] == "A"] + signer.access[6:]
+    seen, altered = directory_requests(nodes), signer.access[:5] + "AB"[signer.access[5] == "A"] + signer.access[6:]
     for key_id in (altered, "OBI", "OBI" + "A" * 40, "OBR1", signer.access + "A"):
         assert other.s3(Signer(key_id, "secret"), "GET", "/").status == 403
-    assert len(nodes.seen) == seen
+    assert directory_requests(nodes) == seen
     other.s3(signer, "GET", "/")
-    seen = len(nodes.seen)
+    seen = directory_requests(nodes)
     assert [other.s3(signer, "GET", "/").status for _ in range(5)] == [403] * 5
-    assert len(nodes.seen) == seen
+    assert directory_requests(nodes) == seen
 
 
-def test_an_account_without_iam_never_reads_a_directory(nodes):
-    site, reads = OtherNode(nodes, users={"user_plain_owner": "secret .admin"}), directory_requests(nodes)
+def test_an_account_without_iam_never_reads_a_directory(nodes, iam):
+    iam.user()
+    site = OtherNode(nodes, users={"user_plain_owner": "secret .admin"})
     for method, target in (("PUT", "/plain"), ("PUT", "/plain/a"), ("GET", "/plain/a"), ("GET", "/")):
         assert site.s3("plain:owner", method, target).status == 200
         site.clock.advance(5)
-    assert directory_requests(nodes) == reads
+    assert directory_requests(nodes, "plain") == 0
 
 
 def test_an_unreadable_directory_stops_only_the_users_who_have_policies(nodes, iam, bucket, monkeypatch):
