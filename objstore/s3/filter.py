@@ -27,6 +27,8 @@ from objstore.s3.auth.authentication import Authentication, payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
 from objstore.s3.forms.upload import FormUpload
+from objstore.s3.iam.endpoint import is_signed_iam_request
+from objstore.s3.iam.front import IamFront
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import preflight, with_cors_headers
 from objstore.s3.protocol.query import query_of
@@ -51,6 +53,7 @@ class S3:
         self._swift_app = SwiftSharing(SwiftTags(SwiftSubresources(app, settings), settings))
         self._settings = settings
         self._clock = clock or SystemClock()
+        self._iam = IamFront(app, settings, self._clock)
         domains = tuple(domain.lower().strip(".") for domain in settings.storage_domain)
         self._route_of_host = lru_cache(maxsize=256)(
             partial(route_of_host, storage_domains=domains, website_domains=settings.website_domain)
@@ -71,7 +74,10 @@ class S3:
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
         if name is None:
-            return self._swift_app(environ, start_response)
+            if environ["PATH_INFO"] == "/" and bucket is None and _is_unsigned_sts_request(environ):
+                return self._serve(environ, start_response, None)
+            response = self._iam.intercept(environ, self._authentication)
+            return (self._swift_app if response is None else response)(environ, start_response)
         names: BucketNames | None = environ.get(keys.BUCKET_NAMES)
         # With domain_remap the host may name an account, and the path one of its containers that is a bucket as well.
         may_be_remapped = capabilities.is_registered("domain_remap")
@@ -130,8 +136,11 @@ class S3:
 
     def _execute(self, environ: Environ, bucket: str | None) -> Response:
         """Authenticates the request and runs its operation. Raises S3Error."""
-        if sts.is_sts_request(environ):
-            return sts.respond(environ, self._authentication, self._clock.now().seconds)
+        if environ["PATH_INFO"] == "/" and environ["REQUEST_METHOD"] == "POST":
+            if is_signed_iam_request(environ):
+                return self._iam.endpoint.respond_to_signed(environ, self._authentication, self._clock.now().seconds)
+            if sts.is_sts_request(environ) or (bucket is None and _is_unsigned_sts_request(environ)):
+                return sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
         target = target_of(environ["PATH_INFO"], bucket)
         query = query_of(environ).values
         signed = None
@@ -153,6 +162,11 @@ class S3:
         call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
         check_owner(call)
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
+
+
+def _is_unsigned_sts_request(environ: Environ) -> bool:
+    has_credentials = is_signed(environ) or any(key in environ for key in _SWIFT_HEADERS)
+    return environ["REQUEST_METHOD"] == "POST" and not has_credentials and sts.is_unsigned_sts_request(environ)
 
 
 def _is_form_upload(environ: Environ, target: S3Target, query: Mapping[str, str]) -> bool:
