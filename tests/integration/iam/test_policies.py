@@ -5,6 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from tests.support.both_apis import Site
 from tests.support.iam import Iam, allow, deny, new_name, policy
 
 FULL_ACCESS = "arn:aws:iam::aws:policy/AmazonS3FullAccess"
@@ -201,3 +202,15 @@ def test_a_key_ends_with_its_sessions_and_tokens(site, iam, bucket):
     assert site.get("/auth/v1.0", {"x-auth-user": signer.access, "x-auth-key": "wrong"}).status == 401
     iam("DeleteAccessKey", UserName=name, AccessKeyId=signer.access)
     assert statuses() == [403, 400, 401, 401]
+
+
+@pytest.mark.long
+def test_bypassing_governance_needs_its_own_permission(nodes, iam):
+    site = Site(nodes.proxy(consistency="strong"))
+    bucket = site.bucket(x_amz_bucket_object_lock_enabled="true")
+    lock = {"x_amz_object_lock_mode": "GOVERNANCE", "x_amz_object_lock_retain_until_date": "2099-01-01T00:00:00Z"}
+    stored = site.s3("main:owner", "PUT", f"/{bucket}/a", content_md5="1B2M2Y8AsgTpgAmY7PhCfg==", **lock)
+    target = f"/{bucket}/a?versionId={stored.headers['x-amz-version-id']}"
+    for actions, status in ((["s3:Delete*"], 403), (["s3:Delete*", "s3:BypassGovernanceRetention"], 204)):
+        signer = iam.user(allow(actions))[1]
+        assert site.s3(signer, "DELETE", target, x_amz_bypass_governance_retention="true").status == status
