@@ -61,6 +61,9 @@ class VersionedWrites:
                 return self._container(environ, start_response, path, method)
             if method in _OBJECT_METHODS:
                 info = self._info(environ, path)
+                if info.status >= HTTPStatus.INTERNAL_SERVER_ERROR and method in ("PUT", "DELETE"):
+                    # The proxy's own lookup could succeed, and the change would then have no version and no event.
+                    return page(HTTPStatus.SERVICE_UNAVAILABLE)(environ, start_response)
                 if NOTIFICATIONS in info.sysmeta and method in ("PUT", "DELETE"):
                     return with_event(
                         partial(self._notified, path, info), environ, start_response, path, info, self._clock

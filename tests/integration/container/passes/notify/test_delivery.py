@@ -3,6 +3,7 @@
 import json
 import ssl
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,11 +13,16 @@ from objstore.container.passes.notify.daemon import ContainerNotifier
 from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure
 from objstore.container.passes.notify.senders.table import sender_for
 from objstore.container.passes.notify.settings import ContainerNotifierSettings
+from objstore.core.info import ContainerInfo
+from objstore.core.limits import Limits
+from objstore.http.wsgi.environ import INFO
+from objstore.middleware.objects.versioning.filter import VersionedWrites
+from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.proxy.filter_services import event_queues
 from objstore.runtime.clock import SystemClock
 from tests.support.certificates import make_authority
 from tests.support.events import EventWorld, Webhook, summary
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import ProxyClient, StorageNodes
 
 long = pytest.mark.long
 
@@ -89,6 +95,14 @@ def test_nothing_is_changed_while_the_queue_is_unavailable(world):
     world.nodes.refuses = lambda kind, node, environ: "/queue-" in environ["PATH_INFO"]
     assert (world.s3("PUT", bucket, "new").status, world.s3("DELETE", bucket, "old").status) == (503, 503)
     assert world.keys(bucket) == ["old"]
+
+
+def test_nothing_is_changed_if_the_filter_cannot_read_the_bucket_although_the_proxy_can(world):
+    bucket = world.bucket()
+    proxy, unavailable = world.nodes.proxy().app, SimpleNamespace(container=lambda *_: ContainerInfo(503))
+    versioning = VersionedWrites(proxy, VersionedWritesSettings(), Limits())
+    assert ProxyClient(versioning).put(f"/v1/AUTH_a/{bucket}/k", environ={INFO: unavailable}).status == 503
+    assert world.keys(bucket) == []
 
 
 def test_a_write_is_not_acknowledged_if_its_event_cannot_be_stored(world):
