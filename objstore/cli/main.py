@@ -33,6 +33,7 @@ COMMANDS = {
     "env": "print the settings for aws, rclone, s3cmd, mc and swift",
     "down": "stop a running cluster",
     "user": "list, add and remove users; change and show their keys",
+    "iam": "manage an account's users, groups, roles and policies, as aws iam does",
     "node": "stop, start, drain or remove a node; issue join tokens",
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
@@ -43,17 +44,19 @@ COMMANDS = {
     "bucket": "create, list and remove buckets; set their quota, versioning and public access",
     "ls": "list containers, or the objects in a container",
     "cp": "copy files and directories into a cluster, out of it, or within it",
+    "import": "copy buckets with their versions and settings from another S3 or Swift store",
     "rm": "delete objects, or containers with all their contents",
     "stat": "show the metadata of an account, a container or an object",
     "versions": "list the versions of an object, or restore one",
     "expire": "set or clear the expiry time of an object",
     "tag": "show, add, change and remove the tags of an object or a container",
+    "lock": "show or change the retention and the legal hold of an object",
     "temp-url": "create a signed URL that allows reading or writing an object until it expires",
     "access": "show a user's permissions on a container or an object, and the rule behind each",
     "share": "grant, list and revoke access to a container for other users or the public",
 }
 _OBJECT_COMMANDS = frozenset(
-    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "temp-url", "access", "share"}
+    {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
 )
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
@@ -134,8 +137,10 @@ def _import_permanently(name: str) -> ModuleType:
 def _module_of(command: str) -> str:
     if command in _SUBCOMMANDS:
         return f"objstore.cli.objects.{command.replace(' ', '_')}"
-    if command == "doctor":
-        return "objstore.cli.doctor.command"
+    if command == "import":
+        return "objstore.cli.importing.command"
+    if command in ("doctor", "iam"):
+        return f"objstore.cli.{command}.command"
     return f"objstore.cli.{'objects' if command in _OBJECT_COMMANDS else 'cluster'}.{command.replace('-', '_')}"
 
 

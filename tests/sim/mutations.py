@@ -5,6 +5,7 @@ python -m tests.sim --mutation "no fsync" --seeds 1..20
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
@@ -31,7 +32,9 @@ from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.proxy.consistency import database_timestamps
 from objstore.proxy.filter_services.event_queues import EventQueues
+from objstore.proxy.handlers import object_change
 from objstore.proxy.handlers.object_change import ObjectChanges
+from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
 from objstore.replication.databases import replicator
@@ -222,6 +225,16 @@ def _old_replicas_leave_at_once() -> None:
     moves.moves_between = lambda *_: {}
 
 
+def _own_clock_ends_retention() -> None:
+    """A proxy compares a retention with its own clock."""
+    object_change.replica_time = InfoCache.replica_time = lambda *_: time.time()
+
+
+def _locks_checked_early() -> None:
+    """Only the versioning filter checks the lock, so the DELETE is not a conditional write."""
+    ObjectChanges._removal_check = lambda *_: None
+
+
 def _events_stored_later() -> None:
     """The proxy acknowledges a change without waiting for its event, and does not notice if that is not stored."""
     store = EventQueues.store
@@ -239,6 +252,8 @@ def _intents_ignored() -> None:
 
 
 MUTATIONS: dict[str, Callable[[], None]] = {
+    "own clock ends retention": _own_clock_ends_retention,
+    "locks checked early": _locks_checked_early,
     "events stored later": _events_stored_later,
     "intents ignored": _intents_ignored,
     **lifecycle.MUTATIONS,

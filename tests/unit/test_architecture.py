@@ -37,6 +37,7 @@ FENCED = {
     "confluent_kafka": "container/passes/notify/senders/kafka.py",
     "amqp": "container/passes/notify/senders/amqp.py",
     "redis": "container/passes/notify/senders/redis.py",
+    "jwt": "s3/iam/openid.py",
     "dns": "runtime/net/dns_query.py",
     "mimetypes": "runtime/media_types.py",
     "prometheus_client": "runtime/telemetry/exposition.py",

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from objstore.admin.buckets import encryption, public_access, website
+from objstore.admin.buckets import encryption, object_lock, public_access, website
 from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.core.quota import limit_of
 from objstore.core.sizes import describe_size, parse_size
@@ -128,5 +128,14 @@ SETTINGS: tuple[BucketSetting[Any], ...] = (
         website.write_website,
         website.describe_website,
         implied=website.INDEX,
+    ),
+    BucketSetting(
+        "lock",
+        "on|MODE:PERIOD",
+        "enable object lock and versioning for good; governance:30d or compliance:7y also sets a default retention",
+        object_lock.parse_setting,
+        object_lock.read_setting,
+        object_lock.write_setting,
+        implied="on",
     ),
 )

@@ -15,6 +15,7 @@ from objstore.authz.policy.actions import OBJECT_ACTIONS
 
 REQUEST_TAG, EXISTING_TAG = "s3:requestobjecttag/", "s3:existingobjecttag/"
 """Prefixes that are followed by the key of a tag."""
+PRINCIPAL_TAG = "aws:principaltag/"
 REQUEST_TAG_KEYS = "s3:requestobjecttagkeys"
 COPY_SOURCE = "s3:x-amz-copy-source"
 
@@ -31,12 +32,17 @@ OF_EVERY_ACTION = frozenset(
 _LISTINGS = frozenset({"s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads"})
 _UPLOADS = frozenset({"s3:PutObject"})
 _ACL_WRITES = _UPLOADS | {"s3:PutObjectAcl", "s3:PutObjectVersionAcl", "s3:CreateBucket", "s3:PutBucketAcl"}
+_LOCK_WRITES = _UPLOADS | {"s3:PutObjectRetention", "s3:PutObjectLegalHold", "s3:BypassGovernanceRetention"}
 _TAG_WRITES = _UPLOADS | {"s3:PutObjectTagging", "s3:PutObjectVersionTagging"}
 OF_SOME_ACTIONS: Mapping[str, frozenset[str]] = {
     "s3:delimiter": _LISTINGS,
     "s3:max-keys": _LISTINGS,
     "s3:prefix": _LISTINGS,
     "s3:locationconstraint": frozenset({"s3:CreateBucket"}),
+    "s3:object-lock-legal-hold": _LOCK_WRITES,
+    "s3:object-lock-mode": _LOCK_WRITES,
+    "s3:object-lock-remaining-retention-days": _LOCK_WRITES,
+    "s3:object-lock-retain-until-date": _LOCK_WRITES,
     "s3:versionid": frozenset(action for action in OBJECT_ACTIONS if "ObjectVersion" in action),
     EXISTING_TAG: OBJECT_ACTIONS,
     REQUEST_TAG: _TAG_WRITES,
@@ -62,7 +68,7 @@ _AWS_ONLY = frozenset(
     {
         "aws:calledvia", "aws:calledviafirst", "aws:calledvialast", "aws:federatedprovider", "aws:multifactorauthage",
         "aws:principalorgid", "aws:principalorgpaths", "aws:principalservicename", "aws:principalservicenameslist",
-        "aws:principaltag/", "aws:requesttag/", "aws:resourceorgid", "aws:resourceorgpaths", "aws:resourcetag/",
+        "aws:requesttag/", "aws:resourceorgid", "aws:resourceorgpaths", "aws:resourcetag/",
         "aws:sourceaccount", "aws:sourcearn", "aws:sourceidentity", "aws:sourceorgid", "aws:sourceorgpaths",
         "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpcarn", "aws:sourcevpce", "aws:vpcsourceip",
         "s3:accessgrantsinstancearn", "s3:accesspointnetworkorigin", "s3:dataaccesspointaccount",
@@ -75,12 +81,12 @@ _AWS_ONLY = frozenset(
 def is_known(key: str) -> bool:
     """Returns whether a policy may use the key."""
     family = _family(key)
-    return family in OF_EVERY_ACTION or family in OF_SOME_ACTIONS or family in _AWS_ONLY
+    return family in OF_EVERY_ACTION or family in OF_SOME_ACTIONS or family in _AWS_ONLY or family == PRINCIPAL_TAG
 
 
 def applies_to(key: str, action: str) -> bool:
     """Returns whether a request for the action can have a value for the key."""
-    return key in OF_EVERY_ACTION or action in OF_SOME_ACTIONS.get(_family(key), ())
+    return key in OF_EVERY_ACTION or key.startswith(PRINCIPAL_TAG) or action in OF_SOME_ACTIONS.get(_family(key), ())
 
 
 def _family(key: str) -> str:

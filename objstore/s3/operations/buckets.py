@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_grants import granted_buckets
-from objstore.authz.evaluation import denial_by_session
+from objstore.authz.evaluation import denial_by_session, denial_on_account
+from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import Permission
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.timestamp import Timestamp
@@ -18,6 +20,7 @@ from objstore.s3.access.initial import new_bucket_headers
 from objstore.s3.access.settings import pieces_of
 from objstore.s3.actions import amend
 from objstore.s3.call import SOURCE, S3Call
+from objstore.s3.operations import object_lock
 from objstore.s3.operations.listings import LISTING_BYTES_MAX
 from objstore.s3.protocol import tags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
@@ -70,12 +73,18 @@ def list_buckets(call: S3Call) -> Response:
 
 
 def _granted_names(call: S3Call) -> list[str]:
-    """Returns the sorted names of the buckets in which the signer has own rights, unless a session forbids listing."""
+    """Returns the sorted names of the buckets in which the signer has own rights, unless a policy forbids listing."""
     assert call.signed is not None
     key = call.signed.key
+    listing = Request(child_environ(call.environ, "GET", wsgi_of(f"/v1/{key.account}"), source=SOURCE))
+    try:
+        principal = principal_of(call.environ)
+    except UserDirectoryUnavailable:
+        raise S3Error("ServiceUnavailable") from None
+    if principal is not None and denial_on_account(listing, principal, lambda request: None) is not None:
+        return []
     if key.session is not None and key.session.policy is not None:
-        listing = child_environ(call.environ, "GET", wsgi_of(f"/v1/{key.account}"), source=SOURCE)
-        if denial_by_session(Request(listing), key.session.policy) is not None:
+        if denial_by_session(listing, key.session.policy, principal) is not None:
             return []
     return list(granted_buckets(call.environ.get(keys.REMOTE_USER, "").split(","), key.account))
 
@@ -102,18 +111,22 @@ def create(call: S3Call) -> Response:
     check_new_bucket(bucket)
     body = call.body()
     headers = new_bucket_headers(call, _configured(call, body) if body else {})
+    lock = object_lock.of_new_bucket(call)
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
     owner = account if names is None else names.claim(call.environ, bucket, account)
     if owner is None:
         raise S3Error("ServiceUnavailable")
     if owner != account:
         raise S3Error("BucketAlreadyExists", fields={"BucketName": bucket})
-    if call.info(account, bucket, fresh=True).exists:
+    if (info := call.info(account, bucket, fresh=True)).exists:
         _check_rights(call, account)
+        if lock and not info.has_object_lock:
+            why = "You already own this bucket, and it has no object lock. Enable versioning and then object lock."
+            raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": bucket})
         if call.settings.location != DEFAULT_LOCATION:
             raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
     else:
-        response = call.subrequest("PUT", account=account, headers=headers)
+        response = call.subrequest("PUT", account=account, headers=headers | lock)
         if not response.is_success:
             if names is not None:
                 names.release(bucket, account)
