@@ -97,7 +97,7 @@ class BucketUploads:
             return refused(environ, start_response)
         if hidden.takes_parts:
             return self._cleanup.end(environ, path, info, hidden.name)(environ, start_response)
-        if info.has_object_lock and environ["REQUEST_METHOD"] == "PUT":
+        if environ["REQUEST_METHOD"] == "PUT":
             self._cleanup.keep_used_part(environ, path, info, hidden.name)
         place = f"/{path.version}/{path.account}/{hidden_container(path.container or '')}"
         child = {

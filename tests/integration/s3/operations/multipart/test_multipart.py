@@ -10,6 +10,7 @@ from xml.etree import ElementTree
 import pytest
 
 from objstore.core.uploads import hidden_container, part_name, replaced_marker_name
+from objstore.http.wsgi.environ import BEFORE_COMMIT
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
 from objstore.s3.operations.multipart import completion
@@ -516,6 +517,19 @@ def test_who_gives_up_while_the_object_is_being_stored_leaves_it_whole(s3, bucke
     assert upload.complete().status == 200
     assert given_up[0].join().status == 204
     assert s3.request("GET", f"/{bucket}/k").body == b"xxxx" and to_go(s3, bucket) == []
+
+
+def test_a_part_that_arrives_after_the_completion_leaves_the_object_readable(s3, bucket, upload):
+    upload.put(1, b"kept")
+
+    def complete_first(environ):
+        if BEFORE_COMMIT in environ:
+            s3.swift.faults.remove(complete_first)
+            upload.complete()
+
+    s3.swift.faults.append(complete_first)
+    assert upload.put(1, b"late").code == "OperationAborted"
+    assert s3.request("GET", f"/{bucket}/k").body == b"kept"
 
 
 # Copies
