@@ -8,8 +8,9 @@ as a policy or an ACL, they apply to the Swift API as well (authz/evaluation.py)
 from __future__ import annotations
 
 from objstore.authz import evaluation as bucket_rules
-from objstore.authz.access_keys import CredentialSession, UserDirectoryUnavailable
+from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.bucket_access import BucketAccess, bucket_access
+from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import S3Request
@@ -54,9 +55,8 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
         principal = None if is_preauthorized else principal_of(environ)
     except UserDirectoryUnavailable:
         return _unavailable()
-    session: CredentialSession | None = environ.get(SESSION)
-    if session is not None and session.policy is not None:
-        refused = bucket_rules.denial_by_session(request, session.policy, principal)
+    if SESSION in environ and (policy := session_policy_of(environ)) is not None:
+        refused = bucket_rules.denial_by_session(request, policy, principal)
         if refused is not None:
             return refused
     access = _access_settings(environ, info)
@@ -95,13 +95,22 @@ def _unavailable() -> Response:
 def side_effect_denial(request: Request, acl: str | None) -> Response | None:
     """Authorizes a side effect that is part of another request in the Swift API, but has its own action in S3.
 
-    The request describes the side effect. Without S3 access settings or identity policies, the Swift API's rule holds.
+    The request describes the side effect. Without S3 access settings or a caller's policies, the Swift API's rule
+    holds.
+    """
+    has_rules = _access_settings(request.environ, None) is not None or caller_has_policies(request.environ)
+    return denial(request, acl) if has_rules else None
+
+
+def caller_has_policies(environ: Environ) -> bool:
+    """Returns whether identity policies or a session policy may confine the caller.
+
+    If the policies cannot be read, the result is True, and denial() then responds with 503.
     """
     try:
-        has_rules = _access_settings(request.environ, None) is not None or principal_of(request.environ) is not None
+        return session_policy_of(environ) is not None or principal_of(environ) is not None
     except UserDirectoryUnavailable:
-        return _unavailable()
-    return denial(request, acl) if has_rules else None
+        return True
 
 
 def policy_denial(request: Request) -> Response | None:
@@ -112,7 +121,7 @@ def policy_denial(request: Request) -> Response | None:
         access, principal = _access_settings(request.environ, None), principal_of(request.environ)
     except UserDirectoryUnavailable:
         return _unavailable()
-    if access is None and principal is None:
+    if access is None and principal is None and session_policy_of(request.environ) is None:
         return None
     return bucket_rules.Evaluation(request, access or _NO_SETTINGS, principal).denial_by_policy()
 

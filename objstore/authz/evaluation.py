@@ -19,6 +19,7 @@ from dataclasses import replace
 from functools import partial
 
 from objstore.authz import swift_acl as lists
+from objstore.authz.access_keys import CredentialSession
 from objstore.authz.bucket_access import (
     BLOCK_PUBLIC_ACLS,
     ENFORCED,
@@ -48,6 +49,7 @@ from objstore.authz.reasons import (
     OBJECT_ACL,
     POLICY,
     AccessReason,
+    PolicyRefusal,
 )
 from objstore.authz.request_parser import operation_of
 from objstore.authz.request_parser import visible_container as visible_container
@@ -57,7 +59,17 @@ from objstore.core.info import ObjectInfo
 from objstore.core.names import text_of, wsgi_of
 from objstore.core.object_tags import stored_tags
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import ACCESS_REASON, ACL, AUTHORIZE, INFO, OWNER, REMOTE_USER, Environ, client_path_of
+from objstore.http.wsgi.environ import (
+    ACCESS_REASON,
+    ACL,
+    AUTHORIZE,
+    INFO,
+    OWNER,
+    REMOTE_USER,
+    SESSION,
+    Environ,
+    client_path_of,
+)
 from objstore.http.wsgi.hooks import Authorize
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
@@ -69,6 +81,13 @@ _Statements = tuple[PolicyStatement | None, ...]
 _BY_OWNERS_KEY = ".wsgi."
 """The prefix of the user name that middleware/signed/scope.py sets."""
 _ANY_KEYSTONE_USER = "*:*"
+_NOT_IN_SESSION = "the session policy does not allow it"
+_NOT_GRANTED = "no identity policy, bucket policy or ACL allows it"
+_OF_IDENTITY_REFUSALS = {
+    IDENTITY_POLICY: "an identity policy or the permissions boundary denies it",
+    BOUNDARY: "the permissions boundary does not allow it",
+    NO_IDENTITY_POLICY[0]: "access to another account needs an identity policy that allows it",
+}
 
 
 def is_signed_with_account_key(environ: Environ) -> bool:
@@ -95,6 +114,12 @@ def names_of(environ: Environ, owner: str) -> tuple[str, ...]:
     return tuple(name for name in user.split(",") if name and not name.startswith("."))
 
 
+def session_policy_of(environ: Environ) -> AccessPolicy | None:
+    """Returns the policy that narrows the caller's temporary credentials, or None."""
+    session: CredentialSession | None = environ.get(SESSION)
+    return None if session is None else session.policy
+
+
 def denial_by_session(request: Request, policy: AccessPolicy, principal: IamPrincipal | None = None) -> Response | None:
     """Refuses a request with temporary credentials unless their policy allows it."""
     path = client_path_of(request.environ)
@@ -103,11 +128,9 @@ def denial_by_session(request: Request, policy: AccessPolicy, principal: IamPrin
     owner = owner_of(path.account or "") if path is not None else ""
     names, action = names_of(request.environ, owner), _OF_ACCOUNTS.get(request.method, "")
     values = ConditionValues(request.environ, names, owner, {}, dict, principal)
-    return (
-        None
-        if policy.verdict(PolicyRequest(frozenset(names), action, "", partial(values, action)))
-        else _forbidden(request)
-    )
+    if policy.verdict(PolicyRequest(frozenset(names), action, "", partial(values, action))):
+        return None
+    return _explained(request, [action or _CHANGES_ACCOUNT], _NOT_IN_SESSION)
 
 
 def denial_on_account(request: Request, principal: IamPrincipal, authorize: Authorize) -> Response | None:
@@ -121,11 +144,13 @@ def denial_on_account(request: Request, principal: IamPrincipal, authorize: Auth
     reason = _identity_refusal(principal, account, [(asked, Permission(action), statement)])
     if reason is not None:
         environ[ACCESS_REASON] = reason
-        return _forbidden(request)
+        return _explained(request, [action], _OF_IDENTITY_REFUSALS[reason[0]])
     environ[ACL] = None
     denied = authorize(request)
-    if denied is None or statement is None or account != principal.account or request.method not in _OF_ACCOUNTS:
+    if denied is None or account != principal.account or request.method not in _OF_ACCOUNTS:
         return denied
+    if statement is None:
+        return _explained(request, [action], "no identity policy allows it")
     environ[ACCESS_REASON] = (IDENTITY_POLICY, (statement.name,))
     return None
 
@@ -186,6 +211,7 @@ class Evaluation:
         """Applies only the Deny statements of policies, for a request that is authorized otherwise."""
         try:
             statements = [*self._decisive(self._access.policy), *(each for _, _, each in self._by_identity())]
+            statements += self._decisive(session_policy_of(self._request.environ))
             return None if _denying(statements) is None else _forbidden(self._request)
         except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
@@ -195,7 +221,7 @@ class Evaluation:
         try:
             statements = self._decisive(policy)
             is_allowed = not self._unallowed(statements) and _denying(statements) is None
-            return None if is_allowed else _forbidden(self._request)
+            return None if is_allowed else self._explained(_NOT_IN_SESSION)
         except _Unavailable:
             return _refusal(self._request, HTTPStatus.SERVICE_UNAVAILABLE)
 
@@ -208,12 +234,14 @@ class Evaluation:
             reason = _identity_refusal(self._principal, self._operation.account, judged)
             if reason is not None:
                 environ[ACCESS_REASON] = reason
-                return _forbidden(self._request)
+                return self._explained(_OF_IDENTITY_REFUSALS[reason[0]])
         statements = self._decisive(self._access.policy)
         denying = _denying(statements)
         if denying is not None and not POLICY_ACTIONS.issuperset(self._actions):
             environ[ACCESS_REASON] = (POLICY, (denying.name,))
-            return _forbidden(self._request)
+            # Only the bucket's own account learns that it has a policy.
+            is_own = self._is_own_principal
+            return self._explained("the bucket's policy denies it") if is_own else _forbidden(self._request)
         environ[ACL] = self._effective_list(acl) if SWIFT_ACL_ACTIONS.issuperset(self._actions) else None
         denied = authorize(self._request)
         if denied is None:
@@ -223,7 +251,15 @@ class Evaluation:
         if denying is not None:
             return denied
         allowing = tuple(each for _, _, each in judged) if self._is_own_principal else ()
-        return None if self._is_granted(statements, allowing) else self._object_denial(denied)
+        if self._is_granted(statements, allowing):
+            return None
+        if self._delegating and denied.status == HTTPStatus.FORBIDDEN:
+            is_for_owners = any(each.granted_by is GrantedBy.ACCOUNT_RIGHTS for each in self._operation.permissions)
+            denied = self._explained("no policy can allow this Swift API header" if is_for_owners else _NOT_GRANTED)
+        return self._object_denial(denied)
+
+    def _explained(self, cause: str) -> Response:
+        return _explained(self._request, (each.action for each in self._operation.permissions), cause)
 
     # Identity policies
 
@@ -403,6 +439,14 @@ def _denying(statements: Iterable[PolicyStatement | None]) -> PolicyStatement | 
 
 def _forbidden(request: Request, why: str = "Access was denied to this resource.") -> Response:
     return _refusal(request, HTTPStatus.FORBIDDEN, why)
+
+
+def _explained(request: Request, actions: Iterable[str], cause: str) -> Response:
+    """Returns a 403 that tells a caller with policies which kind of rule has refused the request, in both APIs."""
+    error = PolicyRefusal(f"The request needs {' and '.join(dict.fromkeys(actions))}, and {cause}.")
+    response = _forbidden(request, str(error))
+    response.error = error
+    return response
 
 
 def _refusal(request: Request, status: int, why: str = "") -> Response:

@@ -9,12 +9,14 @@ from __future__ import annotations
 import re
 
 from objstore.authz.check import is_owner
+from objstore.authz.evaluation import session_policy_of
+from objstore.authz.reasons import PolicyRefusal
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
-from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.response import Response, response_for_error
 
 ORIGINAL_TIME = "x-amz-objstore-modified"
 """Both APIs use this name. Its prefix keeps the holder of a presigned URL from adding the header."""
@@ -30,8 +32,10 @@ def take_original_time(request: Request, now: Timestamp) -> Timestamp | Response
     text = request.environ.pop(ORIGINAL_TIME_KEY, None)
     if text is None:
         return None
-    if not is_owner(request):
-        return page(HTTPStatus.FORBIDDEN, f"Only an administrator of the account may send {ORIGINAL_TIME}.")
+    # A session policy lists all that its credentials may do, and has no action for this.
+    if not is_owner(request) or session_policy_of(request.environ) is not None:
+        why = f"Only an administrator of the account, without a session policy, may send {ORIGINAL_TIME}."
+        return response_for_error(HTTPStatus.FORBIDDEN, PolicyRefusal(f"{why} To import without it, use --new-times."))
     if not _is_time(text):
         raise BadRequest(f"{ORIGINAL_TIME} must be in Unix seconds with at most five decimals, not {text[:40]!r}.")
     time = Timestamp.parse(text)

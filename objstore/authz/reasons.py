@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from objstore.core.errors import DomainError
+
 AccessReason = tuple[str, Collection[str]]
 
 ACCOUNT_OWNER: AccessReason = ("account_owner", ())
@@ -45,6 +47,10 @@ _TEXTS = {
     OBJECT_ACL: "the object's own ACL: {}",
     PUBLIC_ACCESS_BLOCK: "public access is blocked: {}",
 }
+
+
+class PolicyRefusal(DomainError):
+    """The cause of a 403, in words that the refused caller may see."""
 
 
 def describe_reason(ground: AccessReason) -> str:

@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Protocol
 
+from objstore.authz.reasons import PolicyRefusal
 from objstore.authz.removal import RemovalRefused
 from objstore.authz.s3_acl import owner_of
 from objstore.core.encryption import EncryptionRefused
@@ -355,7 +356,7 @@ def _message_of(cause: DomainError | None) -> str:
         return quota_message(
             replace(each, name="bucket's quota") if each.name == CONTAINER_QUOTA else each for each in cause.breaches
         )
-    if isinstance(cause, RemovalRefused | EventQueueError):
+    if isinstance(cause, RemovalRefused | EventQueueError | PolicyRefusal):
         return str(cause)
     if isinstance(cause, BadRequest):
         reason = cause.reason.encode("utf-8", "replace")  # It may quote a value that is long or is not UTF-8.

@@ -53,6 +53,9 @@ class IdentityService(Protocol):
         DirectoryChangeRefused.
         """
 
+    def erase(self, environ: Environ, account: str, owner: str) -> None:
+        """Removes all identities and policies of a storage account, which ends their keys and sessions."""
+
     def is_external(self, user: str) -> bool:
         """Returns whether an auth filter has a user with this account:user name."""
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from objstore.authz.check import is_owner
+from objstore.authz.iam.service import IDENTITIES, IdentitiesUnavailable, IdentityService
+from objstore.authz.s3_acl import owner_of
 from objstore.core.constraints import check_metadata
 from objstore.core.http.headers import title
 from objstore.core.limits import Limits
@@ -76,7 +78,7 @@ class AccountHandlers:
         if not self._services.settings.allow_account_management:
             return page(HTTPStatus.METHOD_NOT_ALLOWED, headers={"allow": METHODS})
         refused = locked_deletions.account_refusal(self._infos, request.environ, _account(path))
-        return refused or self._write(request, path)
+        return refused or _erase_identities(request.environ, _account(path)) or self._write(request, path)
 
     def create(self, environ: Environ, account: str) -> bool:
         """Creates an account on its first use, and returns True if a quorum has stored it.
@@ -131,6 +133,20 @@ class AccountHandlers:
             # As in Swift's recorded response (acct-put-reseller), this is the only error without a body.
             response.body = b""
         return response
+
+
+def _erase_identities(environ: Environ, account: str) -> Response | None:
+    """Empties the IAM directory of an account that is about to be deleted. Returns a response if that fails.
+
+    Its keys and roles would otherwise stay valid in other accounts, and in a later account of the same name.
+    """
+    identities: IdentityService | None = environ.get(IDENTITIES)
+    try:
+        if identities is not None:
+            identities.erase(environ, account, owner_of(account))
+    except IdentitiesUnavailable:
+        return page(HTTPStatus.SERVICE_UNAVAILABLE, "The account's IAM identities could not be deleted. Try again.")
+    return None
 
 
 def _account(path: ClientPath) -> str:

@@ -148,6 +148,24 @@ class StoredIdentities:
             del self._changing[owner]
             done.set()
 
+    def erase(self, environ: Environ, account: str, owner: str) -> None:
+        self._marks.pop(account, None)
+        if not self._is_marked(environ, account):
+            return
+        # change() is not used, because it would mark the storage account, which may already be gone.
+        give_up_s = green.monotonic() + _CHANGE_S
+        while green.monotonic() < give_up_s:
+            stored = self._store.read(owner)
+            if stored.directory is None or stored.directory.account != account:
+                return
+            try:
+                if self._store.write(IamDirectory(account, owner), stored.etag):
+                    return
+            finally:
+                self._cache.invalidate(owner)
+            green.sleep(random.uniform(0, _PAUSE_S))
+        raise IdentitiesUnavailable(f"the IAM directory of the account {owner!r} is changed too often")
+
     def _change(self, account: str, owner: str, apply: Callable[[IamDirectory], T], give_up_s: float) -> T:
         attempts: dict[str, T] = {}
         while green.monotonic() < give_up_s:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from objstore.authz.bucket_access import BLOCK_PUBLIC_POLICY, POLICY
+from objstore.authz.iam.directory import USER
+from objstore.authz.iam.service import IDENTITIES, IdentitiesUnavailable, IdentityService
 from objstore.authz.policy.document import POLICY_BYTES_MAX, AccessPolicy, read_policy
 from objstore.core.errors import BadRequest
 from objstore.core.long_values import joined
@@ -14,6 +16,8 @@ from objstore.s3.call import S3Call
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.sharing import require_name
+
+_USER_WITHOUT_ACCOUNT = "arn:aws:iam:::user/"
 
 
 def put(call: S3Call) -> Response:
@@ -29,6 +33,7 @@ def put(call: S3Call) -> Response:
     except BadRequest as error:
         raise S3Error("MalformedPolicy", error.reason) from None
     _check_denied_accounts(call, policy)
+    _check_users_without_account(call, text, policy)
     if policy.is_public and BLOCK_PUBLIC_POLICY in access_of(call, info).blocks:
         raise S3Error("AccessDenied", "Public policies are blocked in this bucket.")
     require_name(call, [name for each in policy.statements if each.allows for name in each.principals])
@@ -44,6 +49,24 @@ def _check_denied_accounts(call: S3Call, policy: AccessPolicy) -> None:
             if name.startswith(prefix):
                 why = f"Invalid principal in policy: {name[:128]}. Write the account without {prefix}."
                 raise S3Error("MalformedPolicy", why)
+
+
+def _check_users_without_account(call: S3Call, text: str, policy: AccessPolicy) -> None:
+    """Raises S3Error for the principal arn:aws:iam:::user/NAME if the bucket's account has an IAM user of that name.
+
+    Identity policies name their account's users in this way. In a bucket policy it means the account NAME, as in Ceph.
+    """
+    identities: IdentityService | None = call.environ.get(IDENTITIES)
+    principals = {name for statement in policy.statements for name in statement.principals}
+    names = sorted(name for name in principals if f'"{_USER_WITHOUT_ACCOUNT}{name}"' in text)
+    try:
+        directory = identities.directory(call.owner) if names and identities is not None else None
+    except IdentitiesUnavailable:
+        raise S3Error("ServiceUnavailable", "The account's IAM users could not be read. Try again.") from None
+    for name in names:
+        if directory is not None and name.rpartition("/")[2].lower() in directory.users:
+            why = f"Ambiguous principal in policy: {_USER_WITHOUT_ACCOUNT}{name[:128]}. For the IAM user, write"
+            raise S3Error("MalformedPolicy", f"{why} {directory.arn(USER, name[:128])}.")
 
 
 def get(call: S3Call) -> Response:

@@ -66,12 +66,10 @@ class IamCall:
     def authorize(self, resource: str, values: ActionValues | None = None, *, action: str = "") -> None:
         """Refuses the call unless the caller may perform it, or the given further action, on a resource."""
         name, caller = f"iam:{action or self.action}", self.caller
-        if not caller.is_administrator and not caller.verdict(caller.request(name, resource, values or {})):
-            raise QueryRefused(
-                "AccessDenied",
-                f"{caller.arn} is not authorized to perform {name} on {resource[:256]}. This needs an identity policy, "
-                "or credentials of an account owner that do not expire.",
-            )
+        request = caller.request(name, resource, values or {})
+        if not caller.is_administrator and not caller.verdict(request):
+            refused = f"{caller.arn} is not authorized to perform {name} on {resource[:256]}."
+            raise QueryRefused("AccessDenied", f"{refused} {caller.refusal_cause(request)}")
         self.is_authorized = True
 
     # Existing entries
@@ -101,6 +99,10 @@ class IamCall:
         found = self.directory.providers.get(arn.partition(f":{PROVIDER}/")[2].lower())
         is_same = found is not None and self.directory.arn_of(PROVIDER, found) == arn
         return self._authorized(PROVIDER, found if is_same else None, arn, values)
+
+    def authorize_entry(self, kind: str, identity: IamIdentity) -> None:
+        """Authorizes the action on an identity, with the condition values of its tags and its boundary."""
+        self._authorized(kind, identity, "", None)
 
     def _authorized(self, kind: str, entry: EntryT | None, arn: str, values: ActionValues | None) -> EntryT:
         tags = {} if entry is None else entry.tags

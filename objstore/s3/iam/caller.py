@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from objstore.authz.access_keys import AccessKey, CredentialSession
+from objstore.authz.access_keys import AccessKey
 from objstore.authz.condition_values import ConditionValues
+from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
 from objstore.authz.policy.document import PolicyRequest
@@ -56,8 +57,17 @@ class IamCaller:
 
     def verdict(self, request: PolicyRequest) -> bool | None:
         """Returns True if the caller's identity policies allow a request, False if they deny it, and otherwise None."""
-        session: CredentialSession | None = self.environ.get(SESSION)
-        if session is not None and session.policy is not None:
+        if session_policy_of(self.environ) is not None:
             return False  # A session policy can allow only actions of S3.
         statement = None if self.principal is None else self.principal.decisive(request)
         return None if statement is None else statement.allows
+
+    def refusal_cause(self, request: PolicyRequest) -> str:
+        """Explains why verdict() does not allow a request."""
+        if session_policy_of(self.environ) is not None:
+            return "Credentials with a session policy cannot use IAM."
+        if self.verdict(request) is False:
+            return "An identity policy or the permissions boundary denies it."
+        if self.principal is not None and self.principal.policy.verdict(request):
+            return "The permissions boundary does not allow it."
+        return "This needs an identity policy, or credentials of an account owner that do not expire."

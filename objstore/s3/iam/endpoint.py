@@ -16,6 +16,7 @@ from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
 from objstore.authz.iam.service import IDENTITIES, DirectoryChangeRefused, IdentityService, principal_of
+from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE
 from objstore.authz.s3_acl import owner_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -102,7 +103,9 @@ class IamEndpoint:
             raise refused
         # The auth filter decides ownership by itself here, so that no Deny can lock an owner out.
         is_owner = probe[keys.AUTHORIZE](Request(probe)) is None and bool(probe.get(keys.OWNER))
-        is_administrator = is_owner and not key_tokens.is_limited(probe)
+        # An account ACL can be withdrawn, so it must not let its users create keys or remove their own policies.
+        is_by_acl = probe.get(keys.ACCESS_REASON, NO_RULE)[0] == ACCOUNT_ADMIN
+        is_administrator = is_owner and not is_by_acl and not key_tokens.is_limited(probe)
         home: ExternalUser | IamPrincipal | None = probe.get(EXTERNAL_USER) or probe.get(PRINCIPAL)
         owner = user.partition(":")[0]
         if home is not None and home.account == account:

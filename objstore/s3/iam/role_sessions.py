@@ -94,7 +94,7 @@ def assume_with_web_identity(
     if found is None:
         raise not_assumable("This web identity", arn)
     provider = found.directory.providers.get(name.lower())
-    if provider is None:
+    if provider is None or provider.name != name:  # Issuers whose paths differ only in case are different issuers.
         raise QueryRefused("InvalidIdentityToken", f"The role's account has no OpenID Connect provider {name}.")
     audience = next((each for each in identity.audiences if each in provider.client_ids), None)
     if audience is None:

@@ -253,11 +253,23 @@ class Tempauth:
         if service and self._is_ours(service):
             granted = self._groups(environ, service)
             if granted is not None:
-                groups = f"{groups},{granted}"
+                groups = ",".join([groups, *self._lent_groups(environ, granted)])
         environ[REMOTE_USER] = groups
         environ[AUTHORIZE] = self._access.authorize
         if RESELLER_ADMIN in groups and RESELLER_ADMIN in groups.split(","):
             environ[RESELLER] = True
+
+    def _lent_groups(self, environ: Environ, granted: str) -> list[str]:
+        """Returns the groups that a service token adds to a request. Raises UserDirectoryUnavailable.
+
+        Only the identity policies of the request's own user are evaluated. A service user who has policies therefore
+        lends no rights, which would escape them, but only the groups that accounts require.
+        """
+        identities: IdentityService | None = environ.get(IDENTITIES)
+        user, groups = _external_user(granted, self._prefixes[0]), granted.split(",")
+        if identities is None or user is None or identities.principal(environ, user) is None:
+            return groups
+        return [group for group in map(self._settings.required_group, self._prefixes) if group in groups]
 
     def _groups(self, environ: Environ, token: str) -> str | None:
         """Returns the current groups of a token's user, or None if the token is invalid or expired."""

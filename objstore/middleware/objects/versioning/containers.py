@@ -11,7 +11,7 @@ from itertools import islice
 from urllib.parse import urlencode
 
 from objstore.authz.bucket_access import POLICY
-from objstore.authz.check import denial, is_owner
+from objstore.authz.check import caller_has_policies, denial, is_owner
 from objstore.authz.object_lock import lock_refusal
 from objstore.authz.request_parser import keep_operation
 from objstore.core.errors import BadRequest
@@ -354,15 +354,16 @@ class ContainerVersions:
 
 
 def _check_archive(environ: Environ, *containers: ContainerInfo) -> None:
-    """Raises _Refused if the container or its archive has a bucket policy and the client is not an account owner.
+    """Raises _Refused if the container, its archive or the client has a policy, and the client is not an account owner.
 
     The system copies objects to an archive regardless of any policy, so only an owner may connect such containers.
     """
-    if any(each.sysmeta.get(POLICY) for each in containers):
+    has_policy = any(each.sysmeta.get(POLICY) for each in containers)
+    if has_policy or caller_has_policies(environ):
         denied = denial(Request(environ))
         if denied is None and not is_owner(Request(environ)):
-            why = "One of the two containers has a bucket policy, so only an owner of the account may set this."
-            denied = page(HTTPStatus.FORBIDDEN, why)
+            why = "One of the two containers has a bucket policy" if has_policy else "You have identity policies"
+            denied = page(HTTPStatus.FORBIDDEN, f"{why}, so only an owner of the account may set this.")
         if denied is not None:
             raise _Refused(denied)
 

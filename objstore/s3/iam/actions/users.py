@@ -44,7 +44,7 @@ def _rename(kind: str, call: IamCall) -> IamIdentity:
     del table[identity.name.lower()]
     identity.name = call.name(kind, f"New{kind.title()}Name", identity.name)
     identity.path = call.path("NewPath", identity.path)
-    call.authorize(call.directory.arn_of(kind, identity))
+    call.authorize_entry(kind, identity)
     call.check_new(kind, table, identity.name)
     table[identity.name.lower()] = identity
     return identity
