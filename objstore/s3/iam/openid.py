@@ -115,6 +115,8 @@ class OpenIdVerifier:
                 raise IdTokenRefused(f"The token is invalid: {error}") from None
             except (jwt.PyJWTError, ValueError, TypeError, OverflowError):
                 continue  # The key is malformed, or is not of the algorithm's type.
+            if not claims["sub"]:  # As a policy variable, it would match the beginning of every other subject.
+                raise IdTokenRefused("The token's subject is empty.")
             return WebIdentity(issuer, claims)
         raise IdTokenRefused("The token's signature matches none of its issuer's keys.")
 

@@ -116,6 +116,7 @@ BAD_TOKENS = {
     "without an expiry": ({"exp": None}, "InvalidIdentityToken"),
     "not yet valid": ({"nbf": int(time.time()) + 36000}, "InvalidIdentityToken"),
     "without a subject": ({"sub": None}, "InvalidIdentityToken"),
+    "with an empty subject": ({"sub": ""}, "InvalidIdentityToken"),
     "signed with another key": ({"key": ec.generate_private_key(ec.SECP256R1())}, "InvalidIdentityToken"),
     "not signed": ({"algorithm": "none"}, "InvalidIdentityToken"),
     "signed with a shared secret": ({"algorithm": "HS256", "key": "k" * 32}, "InvalidIdentityToken"),

@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
+from objstore.core.errors import BadRequest
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, parse_http_date, range_applies
 from objstore.core.http.ranges import ByteSpan
@@ -112,4 +113,7 @@ def _start(large: LargeObject, status: int, headers: dict[str, str], parts: Call
 
 def conflict(error: SegmentFailed) -> Response:
     _log.warning("cannot read a large object: %s", error)
-    return page(HTTPStatus.CONFLICT, "A segment of this object is missing, has changed, or may not be read.")
+    why = "A segment of this object is missing, has changed, or may not be read."
+    response = page(HTTPStatus.CONFLICT, why)
+    response.error = BadRequest(why)  # S3 clients get this text in place of the default for 409.
+    return response

@@ -20,6 +20,9 @@ from contextlib import suppress
 from typing import Any
 
 from objstore.authz.check import denial
+from objstore.authz.evaluation import names_of
+from objstore.authz.policy.document import ROLE_MARK
+from objstore.authz.s3_acl import owner_of
 from objstore.core.events import rules
 from objstore.core.events.record import ObjectEvent, event_time
 from objstore.core.http.headers import environ_key
@@ -201,7 +204,7 @@ def _event_of(environ: Environ, path: ClientPath, name: str, rule: str, now: Tim
         version=requested_id(environ) or None,
     )
     if keys.EXACT_DELETE not in environ:
-        event = event._replace(principal=_principal(environ), address=environ.get("REMOTE_ADDR", ""))
+        event = event._replace(principal=_principal(environ, path.account), address=environ.get("REMOTE_ADDR", ""))
     if name not in rules.CREATED_EVENTS:
         return event
     length = environ.get(environ_key(_SLO_SIZE)) or environ.get("CONTENT_LENGTH") or ""
@@ -209,10 +212,11 @@ def _event_of(environ: Environ, path: ClientPath, name: str, rule: str, now: Tim
     return event._replace(size=int(length) if length.isdigit() else None, etag=etag)
 
 
-def _principal(environ: Environ) -> str:
-    """Returns the user's name. REMOTE_USER also lists the user's groups, of which the system's begin with a dot."""
-    names = [name for name in (environ.get(keys.REMOTE_USER) or "").split(",") if name and not name.startswith(".")]
-    return next((name for name in names if ":" in name), names[0] if names else "Anonymous")
+def _principal(environ: Environ, account: str) -> str:
+    """Returns account:user, account:role/name, or for a temporary URL the name of the account."""
+    names = names_of(environ, owner_of(account))
+    name = next((name for name in names if ":" in name), names[0] if names else "Anonymous")
+    return name.replace(ROLE_MARK, "role/", 1) if f":{ROLE_MARK}" in name else name
 
 
 def _refusal(error: EventQueueError) -> Response:
