@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Mapping
 from urllib.parse import quote, unquote
 
 from objstore.authz.operation import Operation, S3Request
-from objstore.authz.s3_acl import OWNER_FULL_CONTROL
+from objstore.authz.s3_acl import PRIVATE, grants_only_bucket_owner
 
 READ, WRITE = ".read:", ".write:"
 PREFIXES = (READ, WRITE)
@@ -69,7 +69,7 @@ def allowing_grant(groups: Collection[str], operation: Operation, s3: S3Request 
         if s3.action == "s3:CreateBucket" and operation.method == "HEAD":
             # Clients such as rclone create their bucket before they upload. This checks an existing one, and no more.
             needed = {"s3:PutObject"}
-        elif s3.action == "s3:PutObject" and _is_private_acl(s3.headers):
+        elif s3.action == "s3:PutObject" and _is_private_acl(s3.headers, operation.account):
             needed.discard("s3:PutObjectAcl")
     for bucket in (operation.bucket, *(operation.bucket.removesuffix(suffix) for suffix in _SEGMENTS)):
         if bucket in granted and needed <= _ACTIONS[granted[bucket]]:
@@ -77,7 +77,7 @@ def allowing_grant(groups: Collection[str], operation: Operation, s3: S3Request 
     return None
 
 
-def _is_private_acl(headers: Mapping[str, str]) -> bool:
+def _is_private_acl(headers: Mapping[str, str], account: str) -> bool:
     """Returns whether an upload's ACL opens the object to no one. Some clients send such an ACL with every upload."""
     has_grants = any(key.startswith("HTTP_X_AMZ_GRANT_") for key in headers)
-    return not has_grants and headers.get("HTTP_X_AMZ_ACL") in ("private", OWNER_FULL_CONTROL)
+    return (not has_grants and headers.get("HTTP_X_AMZ_ACL") == PRIVATE) or grants_only_bucket_owner(headers, account)

@@ -14,6 +14,7 @@ from dataclasses import replace
 
 from objstore.authz.operation import GrantedBy, Operation, Permission, S3Request, Values, tag_values
 from objstore.authz.policy.condition_keys import COPY_SOURCE, REQUEST_TAG
+from objstore.authz.s3_acl import grants_only_bucket_owner
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key
 from objstore.core.names import RESERVED
@@ -33,6 +34,8 @@ _EXPIRY_KEYS = ("HTTP_X_DELETE_AT", "HTTP_X_DELETE_AFTER")
 _LIST_KEYS = ("HTTP_X_CONTAINER_READ", "HTTP_X_CONTAINER_WRITE")
 _ANY_LIMIT = 10**20
 
+_ACL_OF_UPLOAD = Permission("s3:PutObjectAcl", GrantedBy.MAIN_GRANT)
+_ACL_FOR_OWNER = Permission("s3:PutObjectAcl", GrantedBy.DEFAULT)
 _METADATA = Permission("s3:PutBucketTagging")
 _OTHER_SETTING = Permission("s3:PutBucketTagging", GrantedBy.ACCOUNT_RIGHTS)
 _ACCESS_LIST = Permission("s3:PutBucketAcl", GrantedBy.ACCOUNT_RIGHTS)
@@ -107,6 +110,9 @@ def _parsed(environ: Environ) -> Operation:
     s3: S3Request | None = environ.get(keys.S3_REQUEST)
     if s3 is not None and (s3.container, s3.obj) == (bucket, key) and not _reads_copy_source(environ, s3):
         permissions = (Permission(s3.action), *s3.further)
+        if s3.further and grants_only_bucket_owner(s3.headers, account):
+            # AWS's example policies for uploads from other accounts require such an ACL and allow only s3:PutObject.
+            permissions = tuple(_ACL_FOR_OWNER if each == _ACL_OF_UPLOAD else each for each in permissions)
         operation = Operation(environ["REQUEST_METHOD"], account, bucket, key, permissions, s3.values, is_s3=True)
         # The tags of a multipart upload were authorized when the upload was created.
         is_upload = operation.method == "PUT" and key is not None and "uploadId" not in s3.query

@@ -11,13 +11,14 @@ bucket's owner full control is not stored.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 
 from objstore.authz import swift_acl
 from objstore.authz.policy.actions import FULL_CONTROL, READ, READ_ACP, WRITE, WRITE_ACP
 from objstore.authz.policy.document import ROLE_MARK
+from objstore.core.names import wsgi_of
 
 ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY = "AllUsers", "AuthenticatedUsers", "LogDelivery"
 GROUPS = frozenset({ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY})
@@ -169,6 +170,18 @@ def arn_of(user: str, kind: str = "user") -> str:
     if name.startswith(ROLE_MARK):
         kind, name = "role", name.removeprefix(ROLE_MARK)
     return f"arn:aws:iam::{account}:{kind}/{name}"
+
+
+def grants_only_bucket_owner(headers: Mapping[str, str], account: str) -> bool:
+    """Returns whether an upload's ACL headers give the bucket's owner full control, and grant nothing else.
+
+    headers: The request's headers, as environ keys.
+    account: The bucket's account.
+    """
+    acl = {key: value for key, value in headers.items() if key.startswith(("HTTP_X_AMZ_ACL", "HTTP_X_AMZ_GRANT_"))}
+    owner = wsgi_of(owner_of(account))
+    explicit = [{"HTTP_X_AMZ_GRANT_FULL_CONTROL": grantee} for grantee in (f"id={owner}", f'id="{owner}"')]
+    return acl == {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL} or acl in explicit
 
 
 def owner_of(account: str) -> str:

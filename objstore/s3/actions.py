@@ -16,7 +16,6 @@ from objstore.authz.object_lock import BYPASS_HEADER
 from objstore.authz.operation import GrantedBy, Permission, S3Request, Values, copy_source_value, tag_values
 from objstore.authz.policy.condition_keys import COPY_SOURCE
 from objstore.authz.policy.conditions import CONDITION_HEADERS
-from objstore.authz.s3_acl import OWNER_FULL_CONTROL
 from objstore.core.http.headers import environ_key
 from objstore.core.object_lock import ON
 from objstore.http.wsgi.environ import S3_REQUEST, Environ
@@ -176,9 +175,7 @@ def _further(action: str, headers: Mapping[str, str]) -> tuple[Permission, ...]:
     if action.endswith("Attributes"):
         found.append(Permission(action.removesuffix("Attributes"), GrantedBy.DEFAULT))
     if action == "s3:PutObject" and acl:
-        # AWS's example policies for uploads from other accounts require this ACL and allow only s3:PutObject.
-        is_for_owner = acl == {"HTTP_X_AMZ_ACL": OWNER_FULL_CONTROL}
-        found.append(Permission("s3:PutObjectAcl", GrantedBy.DEFAULT if is_for_owner else GrantedBy.MAIN_GRANT))
+        found.append(Permission("s3:PutObjectAcl", GrantedBy.MAIN_GRANT))
     if action == "s3:PutObject":
         if headers.get(MODE_KEY):
             found.append(Permission("s3:PutObjectRetention"))

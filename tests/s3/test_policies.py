@@ -222,6 +222,22 @@ def test_whoever_may_only_write_can_write_in_parts(main, alt, path):
     assert alt.delete(f"{path}/parts?uploadId={given_up}").status == 204
 
 
+@pytest.mark.parametrize("grantee", ["id={}", 'id="{}"'])
+def test_granting_the_bucket_owner_full_control_needs_only_the_permission_to_write(main, alt, path, grantee):
+    owner = grantee.format(*main.get("/").texts("Owner/ID"))
+    writer = grantee.format(*alt.get("/").texts("Owner/ID"))
+    target, header = f"{path}/delivered", "x-amz-grant-full-control"
+    allow = {"Action": "s3:PutObject", "Condition": {"StringLike": {f"s3:{header}": "id=*"}}}
+    assert main.put(f"{path}?policy", policy(path, allow)).status == 204
+    assert alt.put(target, b"x", {header: owner}).status == 200
+    assert main.get(f"{target}?acl").texts("AccessControlList/Grant/Grantee/ID") == main.get("/").texts("Owner/ID")
+    for wider in ({header: writer}, {header: f"{owner},{writer}"}, {header: owner, "x-amz-grant-read": writer}):
+        assert alt.put(target, b"y", wider).code == "AccessDenied"
+    deny = {"Effect": "Deny", "Action": "s3:PutObjectAcl"}
+    assert main.put(f"{path}?policy", policy(path, allow, deny)).status == 204
+    assert alt.put(target, b"y", {header: owner}).code == "AccessDenied"
+
+
 def test_whoever_may_only_write_can_write_on_a_condition(main, alt, path):
     main.put(f"{path}?policy", policy(path, {"Action": "s3:PutObject"}))
     assert alt.put(f"{path}/once", b"x", {"If-None-Match": "*"}).status == 200
