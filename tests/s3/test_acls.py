@@ -345,3 +345,14 @@ def test_public_acls_that_are_ignored(main, nobody, made):
     assert [nobody.get(target).status for target in (path, f"{path}/o")] == [403, 403]
     assert main.delete(f"{path}?publicAccessBlock").status == 204
     assert nobody.get(path).status == 200
+
+
+def test_creating_a_bucket_again_with_another_acl_is_refused(main, nobody, made, is_ours):
+    if not is_ours:
+        pytest.skip("the response depends on the endpoint's region")
+    private, public = made(), made(x_amz_acl="public-read")
+    assert main.put(private, headers={"x-amz-acl": "public-read"}).code == "BucketAlreadyOwnedByYou"
+    assert main.put(public, headers={"x-amz-acl": "public-read-write"}).code == "BucketAlreadyOwnedByYou"
+    for headers in ({}, {"x-amz-acl": "private"}, {"x-amz-acl": "public-read"}):
+        assert main.put(public, headers=headers).status == 200
+    assert (nobody.get(private).status, nobody.get(public).status) == (403, 200)

@@ -7,6 +7,8 @@ from objstore.authz.bucket_grants import granted_buckets
 from objstore.authz.evaluation import denial_by_session, denial_on_account
 from objstore.authz.iam.service import principal_of
 from objstore.authz.operation import Permission
+from objstore.authz.s3_acl import CANNED_OF_BUCKETS
+from objstore.core.info import ContainerInfo
 from objstore.core.names import quoted, wsgi_of
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_swift_upload_container
@@ -16,7 +18,9 @@ from objstore.http.wsgi.environ import BucketNames
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import child_environ
+from objstore.s3.access.acls import bucket_grants
 from objstore.s3.access.initial import new_bucket_headers
+from objstore.s3.access.requested import of_headers
 from objstore.s3.access.settings import pieces_of
 from objstore.s3.actions import amend
 from objstore.s3.call import SOURCE, S3Call
@@ -125,6 +129,7 @@ def create(call: S3Call) -> Response:
             raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": bucket})
         if call.settings.location != DEFAULT_LOCATION:
             raise S3Error("BucketAlreadyOwnedByYou", fields={"BucketName": bucket})
+        _check_existing_acl(call, info)
     else:
         response = call.subrequest("PUT", account=account, headers=headers | lock)
         if not response.is_success:
@@ -158,6 +163,18 @@ def _check_rights(call: S3Call, account: str) -> None:
     if not response.is_success:
         raise call.failure(response)
     response.discard()
+
+
+def _check_existing_acl(call: S3Call, info: ContainerInfo) -> None:
+    """Raises S3Error if the request shares the bucket, which already exists, in another way than its ACL does.
+
+    AWS replaces the ACL instead. Clients that create their bucket before each upload would then undo its sharing.
+    Many of them send the ACL `private`, which therefore counts as no request.
+    """
+    wanted = of_headers(call, call.owner, call.owner, CANNED_OF_BUCKETS)
+    if wanted is not None and not wanted.is_private and not wanted.is_like(bucket_grants(call, info)):
+        why = "You already own this bucket, and it has another ACL. Use PutBucketAcl to change it."
+        raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": call.bucket})
 
 
 def _check_location(call: S3Call, location: str) -> None:
