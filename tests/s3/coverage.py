@@ -158,7 +158,8 @@ class Operation:
 
     @property
     def subresource(self) -> str:
-        return self.target.partition("?")[2].partition("&")[0].partition("=")[0]
+        """The target up to the name of its first parameter. A bucket and an object can have one of the same name."""
+        return self.target.partition("&")[0].partition("=")[0]
 
 
 OPERATIONS = tuple(Operation(*line.split()) for line in _OPERATIONS.strip().splitlines())
@@ -194,7 +195,7 @@ def page(asked: list[Asked], client: Client, bucket: str) -> str:
     unset = {
         each.operation.name
         for each in asked
-        if not each.is_refused and each.operation.method == "GET" and each.operation.subresource in fixed - {""}
+        if not each.is_refused and each.operation.method == "GET" and each.operation.subresource in fixed
     }
     served = {each.operation.name for each in asked} - refused - unset
     said = {name: client.put(f"{bucket}/header", BODY, headers).status < 300 for name, headers in _HEADERS.items()}
