@@ -30,6 +30,7 @@ _KINDS = {"http": "webhook", "kafka": "kafka", "amqp": "amqp", "redis": "redis"}
 _OPTIONS = {"kafka": ("mechanism",), "amqp": ("exchange", "routing_key"), "redis": ("stream", "list")}
 _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 _is_host = re.compile(r"([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?").fullmatch
+_authority = re.compile(r"([^:/?#]+://)([^/?#]*)(.*)", re.DOTALL).fullmatch
 _is_topic = re.compile(r"[A-Za-z0-9._-]{1,249}").fullmatch
 _NONCE_BYTES = 12
 
@@ -48,7 +49,9 @@ class TargetAddress:
 
     @property
     def parts(self) -> SplitResult:
-        return urlsplit(self.url)
+        """urlsplit() refuses a list of hosts that includes an IPv6 address, so it does not get to see the hosts."""
+        found = _authority(self.url)
+        return urlsplit(self.url) if found is None else urlsplit(f"{found[1]}host{found[3]}")._replace(netloc=found[2])
 
     @property
     def kind(self) -> str:
