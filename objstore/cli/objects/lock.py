@@ -16,13 +16,13 @@ from objstore.core.object_lock import COMPLIANCE, GOVERNANCE, OFF, ON, Retention
 
 EXAMPLE = """\
 example:
-  objstore bucket create backups --lock                     a bucket needs object lock first
   objstore lock backups/db.dump                             show the retention and the legal hold
   objstore lock backups/db.dump --governance 30d            keep it for 30 days, unless an administrator overrides that
-  objstore lock backups/db.dump --compliance 2031-01-31     keep it until then; nobody can override that
+  objstore lock backups/db.dump --compliance 2031-01-31     keep it until then, without any override
   objstore lock backups/db.dump --hold on                   keep it until --hold off
   objstore lock backups/db.dump --clear --bypass            remove a retention in governance mode
 
+The bucket must have object lock: objstore bucket create backups --lock
 WHEN is a duration (12h, 30d, 2w) or a date in UTC. A retention can always be extended.
 Exit codes: 0 success; 1 failure.
 """
