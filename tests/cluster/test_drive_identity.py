@@ -58,7 +58,8 @@ def test_swapped_drives_are_refused_until_they_are_swapped_back(cluster):
     found = {reason["node"]: reason["text"] for reason in reasons(cluster, "disk")}
     assert found.keys() == {"n1", "n2"}
     assert "another drive's place: it is 127.0.0.1:" in found["n1"] and "mount each drive" in found["n1"]
-    assert "another drive's place" in (cluster.directory.log / "object-server-n1.log").read_text()
+    log = cluster.directory.log / "object-server-n1.log"
+    until(lambda: "another drive's place" in log.read_text(), "the server has logged its refusal")
     assert sum("another drive's place" in str(each) for each in check_drives(read_servers(cluster.directory))) == 2
     unmounted = cluster.ask("GET", "/recon/unmounted", address=address_of(cluster, "n1")).body
     assert json.loads(unmounted) == [{"device": "d1", "mounted": False}]

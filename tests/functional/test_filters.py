@@ -23,7 +23,7 @@ pytestmark = pytest.mark.cluster
 
 DOMAIN = "objects.example"
 KEY = b"key-of-links-0123456789"
-RATE = 2
+RATE = 0.01
 """Writes a second into containers of this many objects and more."""
 LARGE = 40
 OPERATOR = "list-endpoints"

@@ -24,7 +24,7 @@ def values():
 def test_every_recorded_case_is_read():
     assert is_folder_of_s3(VECTORS / "s3") and not is_folder_of_s3(VECTORS / "http")
     cases = load_folder(VECTORS / "s3")
-    assert len(cases) == len({case.id for case in cases}) == 282
+    assert len(cases) == len({case.id for case in cases}) == 315
 
 
 def test_every_exception_is_one_of_a_recorded_case():
