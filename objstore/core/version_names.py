@@ -29,6 +29,8 @@ _INVERSION = str.maketrans("0123456789", "9876543210")
 """Inverts a timestamp without an offset, which subtracts it from 9999999999.99999."""
 AFTER_IDS = ":"
 """Sorts after every inverted timestamp."""
+BACKDATE_MAX_S = 86400.0
+"""The longest upload that a backdated tombstone cannot supersede."""
 
 
 def versions_container(container: str) -> str:
@@ -47,6 +49,15 @@ def quoted_versions(container: str, obj: str) -> str:
 def follow_up_timestamp(at: Timestamp) -> Timestamp:
     """Returns the timestamp for a follow-up to a write at `at`. It sorts after that write and before any other."""
     return Timestamp(at.ticks, at.offset + 1)
+
+
+def backdated_timestamp(earliest: Timestamp, now: Timestamp, most_s: float = BACKDATE_MAX_S) -> Timestamp:
+    """Returns the timestamp for a tombstone that supersedes an old write, but no upload that is in progress.
+
+    An upload has the timestamp of its start. Tombstones are reclaimed by their timestamps, so one that is backdated by
+    more than `most_s` could be gone before it has reached a replica that is down.
+    """
+    return max(earliest, Timestamp.from_seconds(max(now.seconds - most_s, 0)))
 
 
 def parse_version_name(name: str) -> tuple[str, str] | None:

@@ -25,12 +25,13 @@ from objstore.container.passes.lifecycle.discovery import (
     LifecycleJob,
     UnreadableContainerJob,
 )
-from objstore.container.passes.lifecycle.removal import BACKDATE_MAX_S, CHANGED_SINCE, PROTECTED, LifecycleRemover
+from objstore.container.passes.lifecycle.removal import CHANGED_SINCE, PROTECTED, LifecycleRemover
 from objstore.container.passes.lifecycle.scan import BucketScan
 from objstore.container.passes.lifecycle.settings import ContainerLifecycleSettings
 from objstore.core.lifecycle.plan import LifecycleAction, LifecyclePlanner
 from objstore.core.lifecycle.rules import DAY_S
 from objstore.core.names import quoted
+from objstore.core.version_names import BACKDATE_MAX_S
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, Counts, PassReport, PassScope
 from objstore.db.container.lifecycle_query import RULES_HEADER

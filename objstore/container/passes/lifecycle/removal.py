@@ -29,7 +29,13 @@ from objstore.core.names import RESERVED
 from objstore.core.object_tags import stored_tags
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import UploadState, hidden_container, upload_name
-from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
+from objstore.core.version_names import (
+    BACKDATE_MAX_S,
+    backdated_timestamp,
+    follow_up_timestamp,
+    version_name,
+    versions_container,
+)
 from objstore.daemon.pass_ import FAILURES
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi import environ as keys
@@ -40,8 +46,6 @@ from objstore.runtime.clock import Clock
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
-BACKDATE_MAX_S = 86400.0
-"""The longest upload that a lifecycle tombstone cannot supersede."""
 CHANGED_SINCE, OTHER_TAGS, PROTECTED = "changed", "other_tags", "protected"
 """The counters of the candidates that were kept."""
 _LINK_TARGET = "x-object-sysmeta-symlink-target"
@@ -113,8 +117,8 @@ class LifecycleRemover:
             if bucket.has_versions:
                 verification.check_bucket()
                 self._check_keys(verification)
-            backdated = Timestamp.from_seconds(max(self.clock.now().seconds - self.backdate_s, 0))
-            timestamp = max(follow_up_timestamp(timestamp_in(verification.entry, CHANGED)), backdated)
+            earliest = follow_up_timestamp(timestamp_in(verification.entry, CHANGED))
+            timestamp = backdated_timestamp(earliest, self.clock.now(), self.backdate_s)
             query, headers = "", {"x-timestamp": timestamp.internal}
         facts = {
             keys.CONDITION: verification.refusal,

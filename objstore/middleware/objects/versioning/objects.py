@@ -34,6 +34,7 @@ from objstore.core.version_names import (
     DELETED_TYPE,
     NULL,
     VERSION_ID,
+    backdated_timestamp,
     follow_up_timestamp,
     is_deleted,
     parse_id,
@@ -68,7 +69,7 @@ from objstore.middleware.objects.versioning.archive import SOURCE, internal_envi
 from objstore.middleware.objects.versioning.original_time import version_time
 from objstore.runtime.clock import Clock
 from objstore.runtime.media_types import guess_media_type
-from objstore.wire.object_read import CHANGED
+from objstore.wire.object_read import CHANGED, WRITTEN
 
 CURRENT_ID = "X-Object-Current-Version-Id"
 VERSIONS_SYMLINK = "x-object-sysmeta-versions-symlink"
@@ -206,6 +207,9 @@ class ObjectVersions:
             self.remove(internal_environ(environ, "DELETE", version_path(path, at)) | own).discard()
             raise
         headers = [pair for pair in response.header_list if pair[0].lower() != "content-length"]
+        if link_at != at:
+            # The version is imported with an earlier time. Its link orders it among the changes of the key.
+            headers += [(CHANGED, link_at.internal), (WRITTEN, at.internal)]
         if linked.is_success:
             return Response(response.status, {**_dict(headers), VERSION_ID: at.normal})(environ, start_response)
         # Keep the data, because the link may already point to it on some replicas.
@@ -344,6 +348,10 @@ class ObjectVersions:
         if response.status in _NOT_STORED:
             self.remove(internal_environ(environ, "DELETE", version_path(path, marker))).discard()
         return response
+
+    def tombstone_time(self, earliest: Timestamp) -> Timestamp:
+        """Returns the timestamp for a tombstone that must not supersede the uploads that are in progress."""
+        return backdated_timestamp(earliest, self._clock.now())
 
     def remove(self, environ: Environ) -> SubResponse:
         """Sends the DELETE of a stored version. All deletions of versions go through this method."""

@@ -8,7 +8,8 @@ agree. S3 differs in three ways:
 - DELETE also leaves a delete marker while versioning is suspended. That marker becomes the null version.
 - When the current version or the marker that hides the object is deleted, the previous version becomes current. Readers
   see this as one step, because the link is updated before the version is deleted. The link's timestamp directly follows
-  that of the object that it replaces, so an upload that finishes in the meantime wins.
+  that of the object that it replaces, so an upload that finishes in the meantime wins. If no version becomes current,
+  the link's tombstone is backdated for the same reason, but only so far that it still reaches every replica.
 """
 
 from __future__ import annotations
@@ -254,7 +255,7 @@ class S3ObjectVersions:
             )
             if before is None or before.is_marker:
                 if current.is_there:
-                    self._remove_link(environ, timestamp)
+                    self._remove_link(environ, self._versions.tombstone_time(timestamp))
                 return
             linked = self._versions.link(environ, path, before, timestamp, keeps=False)
             if not linked.is_success:

@@ -62,6 +62,16 @@ def test_every_change_of_a_key_has_an_event_with_a_greater_sequencer(world, vers
     assert len(sequencers) == 6 and sequencers == sorted(set(sequencers))
 
 
+@long
+def test_an_imported_version_after_a_delete_marker_has_a_greater_sequencer(world):
+    bucket = world.bucket(versioning="Enabled")
+    for second, method in enumerate(("PUT", "DELETE", "PUT")):
+        world.s3(method, bucket, "k", headers={"x-amz-objstore-modified": f"150000000{second}"})
+    events = objects(world.deliver())
+    assert [each["versionId"] for each in events] == [f"150000000{second}.00000" for second in range(3)]
+    assert events[0]["sequencer"] < events[1]["sequencer"] < events[2]["sequencer"]
+
+
 def test_a_multipart_upload_has_one_event_and_its_parts_have_none(world):
     bucket = world.bucket()
     aborted, upload = Upload(world.s3, bucket), Upload(world.s3, bucket)
