@@ -9,6 +9,7 @@ A host name under website_domain belongs to neither API, and website/endpoint.py
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any
 
@@ -30,7 +31,8 @@ from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
 from objstore.s3.operations import sts
-from objstore.s3.operations.cors import preflight, with_cors_headers
+from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
+from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import query_of
 from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, is_reserved, target_of
 from objstore.s3.routes import check_headers, check_owner, operation_of
@@ -143,7 +145,6 @@ class S3:
                 return sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
         target = target_of(environ["PATH_INFO"], bucket)
         query = query_of(environ).values
-        signed = None
         if environ["REQUEST_METHOD"] == "OPTIONS":
             # The URL may be presigned, but its signature is for the request that follows the preflight.
             call = S3Call(self._app, environ, target, query, None, None, self._settings)
@@ -153,14 +154,22 @@ class S3:
             return FormUpload(self._app, environ, target.bucket, self._settings).respond(
                 self._authentication, self._clock
             )
-        if is_signed(environ):
-            signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
-            signed.key.identify(environ)
-        operation = operation_of(environ["REQUEST_METHOD"], target, query)
-        check_headers(environ)
-        payload = payload_of(environ, signed)
-        call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
-        check_owner(call)
+        signed = None
+        try:
+            if is_signed(environ):
+                signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
+                signed.key.identify(environ)
+            operation = operation_of(environ["REQUEST_METHOD"], target, query)
+            check_headers(environ)
+            payload = payload_of(environ, signed)
+            call = S3Call(self._app, environ, target, query, signed, payload, self._settings)
+            check_owner(call)
+        except S3Error as error:
+            if "HTTP_ORIGIN" in environ:  # Without CORS headers, a script could not read why its request was refused.
+                with suppress(S3Error):
+                    refused = S3Call(self._app, environ, target, {}, signed, None, self._settings)
+                    error.headers |= cors_headers(refused, self._authentication.account_named(query))
+            raise
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
 
 

@@ -83,6 +83,21 @@ def test_a_preflight_of_a_signed_url(main, nobody, path):
     assert nobody.ask("OPTIONS", main.url("PUT", f"{path}/new"), headers=asked).status == 200
 
 
+@pytest.mark.parametrize("method", ["GET", "PUT"])
+@minio_differs("501 == 200", NO_CORS)
+def test_a_page_can_read_why_its_presigned_url_is_refused(main, nobody, path, method):
+    url = main.url(method, f"{path}/o")
+    refused = {
+        "SignatureDoesNotMatch": url.replace("/o?", "/other?"),
+        "AccessDenied": main.url(method, f"{path}/o", off_s=-600),
+        "InvalidAccessKeyId": url.replace("Credential=", "Credential=x"),
+    }
+    for code, target in refused.items():
+        for origin, allowed in (("https://app.example", "https://app.example"), ("https://other.example", None)):
+            response = nobody.send(method, target, headers={"Origin": origin})
+            assert (response.code, response.headers.get("access-control-allow-origin")) == (code, allowed)
+
+
 @pytest.mark.parametrize("missing", ["Origin", "Access-Control-Request-Method"])
 @minio_differs("501 == 200", NO_CORS)
 def test_a_preflight_that_does_not_say_what_it_is_for(nobody, path, missing):

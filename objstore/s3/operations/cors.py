@@ -16,6 +16,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.s3.access.settings import authorized_info, store_text
 from objstore.s3.call import S3Call
+from objstore.s3.failures import s3_error_of
 from objstore.s3.protocol.cors_rules import RULES_MAX, CorsRule, CorsRules, names_in, stored_rules
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
 from objstore.s3.protocol.errors import S3Error
@@ -83,8 +84,7 @@ def preflight(call: S3Call, account: str | None) -> Response:
         raise S3Error("BadRequest", "A preflight request requires an Access-Control-Request-Method header.")
     if call.target.bucket is None:
         raise S3Error("AccessForbidden")
-    own = call.info(account, call.bucket) if account is not None else None
-    rules = _rules(own if own is not None and own.exists else call.bucket_info)
+    rules = _rules_for(call, account)
     if rules is None:
         raise S3Error("AccessForbidden", "The bucket has no CORS rules.")
     headers = names_in(call.header("access-control-request-headers") or "")
@@ -95,27 +95,37 @@ def preflight(call: S3Call, account: str | None) -> Response:
 
 
 def with_cors_headers(call: S3Call, operation: Callable[[S3Call], Response]) -> Response:
-    """Runs the operation and adds the CORS headers to its response, or to the S3Error that it raises."""
+    """Runs the operation and adds the CORS headers to its response. Raises any failure as an S3Error that has them."""
     try:
         response = operation(call)
-    except S3Error as error:
+    except Exception as cause:
+        error = s3_error_of(call.environ, cause)
         error.headers |= cors_headers(call)
-        raise
+        raise error from None
     response.headers |= cors_headers(call)
     return response
 
 
-def cors_headers(call: S3Call) -> dict[str, str]:
-    """Returns the CORS headers for the response to a request, which are none unless a rule allows its origin."""
+def cors_headers(call: S3Call, account: str | None = None) -> dict[str, str]:
+    """Returns the CORS headers for the response to a request, which are none unless a rule allows its origin.
+
+    account: As in preflight(), for a request whose signature was not accepted.
+    """
     origin = call.header("origin")
     if not origin or call.target.bucket is None:
         return {}
     try:
-        rules = _rules(call.bucket_info)
+        rules = _rules_for(call, account)
     except S3Error:
         return {}
     rule = rules.rule_for(origin, call.method) if rules is not None else None
     return {} if rule is None else rule.response_headers(origin)
+
+
+def _rules_for(call: S3Call, account: str | None) -> CorsRules | None:
+    """Returns the rules of the account's own container, or else those of the call's bucket. Raises S3Error."""
+    own = call.info(account, call.bucket) if account is not None else None
+    return _rules(own if own is not None and own.exists else call.bucket_info)
 
 
 def _rules(info: ContainerInfo) -> CorsRules | None:
