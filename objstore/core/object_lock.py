@@ -75,7 +75,10 @@ class Retention:
         why = f"The version is retained in {self.mode.lower()} mode until {self.until}."
         if self.mode == COMPLIANCE:
             return why
-        return f"{why} Overriding that needs x-amz-bypass-governance-retention and s3:BypassGovernanceRetention."
+        return (
+            f"{why} Overriding that needs an S3 request with x-amz-bypass-governance-retention, and the permission "
+            "s3:BypassGovernanceRetention."
+        )
 
 
 @dataclass(frozen=True, slots=True)

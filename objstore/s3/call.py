@@ -64,6 +64,10 @@ _FORWARDED = frozenset(
 )
 """The client headers that mean the same in the Swift API. All others are translated or dropped."""
 _GONE = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+_UNREADABLE_CONTENT = (
+    "The object's content is in parts, segments or a symlink's target that are missing, have changed or are not "
+    "readable with your permissions."
+)
 _REASON_BYTES_MAX = 1024
 _READ_BYTES = 1 << 18
 
@@ -333,7 +337,7 @@ class S3Call:
         if isinstance(answer.error, LockRefused):
             return S3Error(answer.error.code, str(answer.error))
         error = failure(answer.status, self)
-        return S3Error(error.code, _message_of(answer.error), error.fields)
+        return S3Error(error.code, _message_of(answer.error) or error.message, error.fields)
 
     def _deleted(self, version_id: str) -> S3Error:
         """Returns the error for a request whose target is a delete marker or is hidden by one."""
@@ -422,6 +426,8 @@ _FAILURES = {
 
 def failure(status: int, about: S3Call) -> S3Error:
     """Returns the S3 error that corresponds to a status of the Swift API."""
+    if status == HTTPStatus.CONFLICT and about.method in ("GET", "HEAD") and about.target.key is not None:
+        return S3Error("OperationAborted", _UNREADABLE_CONTENT)
     if status == HTTPStatus.CONFLICT and ("HTTP_IF_MATCH" in about.environ or "HTTP_IF_NONE_MATCH" in about.environ):
         return S3Error("ConditionalRequestConflict")
     if status in _GONE and about.target.bucket is not None:

@@ -47,6 +47,9 @@ def parsed(kind, **pairs):
 class _Body(io.BytesIO):
     """A request body that supports reading by lines, as the server's does."""
 
+    def read_some(self, size):
+        return self.read(size)
+
     def continue_with(self, headers):
         pass
 

@@ -23,13 +23,14 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads, setting
 from objstore.core.errors import ClientDisconnected
 from objstore.core.names import ClientPath, wsgi_of
+from objstore.core.object_lock import LockRefused
 from objstore.core.signatures import DIGEST_BYTES, Signature, allowed_digests
 from objstore.http.status import HTTPStatus, is_success, reason, status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.form_data import FormError, is_form
 from objstore.http.wsgi.response import Response, page
-from objstore.http.wsgi.subrequest import IteratorInput, call, child_environ
+from objstore.http.wsgi.subrequest import IteratorInput, call_with_errors, child_environ
 from objstore.middleware.signed.form_parser import FileTooLarge, Form, FormFile, signed_message
 from objstore.middleware.signed.scope import signature_denial, signed_scope
 from objstore.middleware.signed.tempurl import word_list
@@ -139,14 +140,15 @@ class Formpost:
             put["HTTP_CONTENT_ENCODING"] = wsgi_of(file.content_encoding)
         put["HTTP_TRANSFER_ENCODING"] = "chunked"
         put["wsgi.input"] = IteratorInput(content)
-        response = call(self._app, put)
+        response = call_with_errors(self._app, put)
         response.discard()
         if content.is_too_large:
             raise _Refused(HTTPStatus.BAD_REQUEST, "max_file_size exceeded", terms.redirect)
         if content.failure is not None:
             raise content.failure
         if not is_success(response.status):
-            raise _Refused(response.status, reason(response.status), terms.redirect)
+            why = str(response.error) if isinstance(response.error, LockRefused) else reason(response.status)
+            raise _Refused(response.status, why, terms.redirect)
         return response.status
 
 

@@ -30,7 +30,13 @@ from objstore.http.wsgi.response import Response, bad_request, page, plain
 from objstore.http.wsgi.subrequest import call
 from objstore.middleware.listing_rows import is_json_listing, pop_parameters, rewrite_listing, send_listing
 from objstore.middleware.objects.versioning.archive import internal_environ
-from objstore.middleware.objects.versioning.legacy import HISTORY, STACK, container_named, location_of
+from objstore.middleware.objects.versioning.legacy import (
+    HISTORY,
+    STACK,
+    container_named,
+    location_of,
+    locked_archive_refusal,
+)
 from objstore.middleware.objects.versioning.listing import merged, show_current
 from objstore.middleware.objects.versioning.objects import is_enabled
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
@@ -142,7 +148,10 @@ class ContainerVersions:
             archive = container_named(location)
             if "/" in location or archive is None:
                 raise _Refused(page(HTTPStatus.PRECONDITION_FAILED, "Expected the name of a container, without '/'"))
-            _check_archive(environ, info, environ[keys.INFO].container(environ, path.account, archive))
+            archive_info = environ[keys.INFO].container(environ, path.account, archive)
+            _check_archive(environ, info, archive_info)
+            if (refused := locked_archive_refusal(archive_info)) is not None:
+                raise _Refused(denial(Request(environ)) or refused)
         environ[_key(_SYS_LOCATION)] = location
         environ[_key(_SYS_MODE)] = mode if location else ""
         if info.versions:

@@ -97,6 +97,7 @@ class LegacyVersions:
 
         try:
             self._authorize(environ, info)
+            _check_unlocked(environ, path, location)
             self._prepare_upload(environ, path, location)
         except _Refused as refused:
             return refused.response(environ, start_response)
@@ -115,6 +116,7 @@ class LegacyVersions:
     ) -> Iterable[bytes]:
         try:
             self._authorize(environ, info)
+            _check_unlocked(environ, path, location)
             if mode == HISTORY:
                 self._archive_current(environ, path, location)
                 self._mark_deleted(environ, path, location)
@@ -246,6 +248,23 @@ class LegacyVersions:
             yield from list_rows(self._app, environ, path, container, legacy_prefix(path.obj or ""), reverse=True)
         except IncompleteListing:
             raise _Refused(_unavailable("The versions could not be listed.")) from None
+
+
+def locked_archive_refusal(archive: ContainerInfo) -> Response | None:
+    """Refuses an archive with object lock. Copies would bypass its versioning, and restoring one would remove it."""
+    if not archive.has_object_lock:
+        return None
+    why = "The container for versions has object lock. Name another one in X-Versions-Location or X-History-Location."
+    return page(HTTPStatus.PRECONDITION_FAILED, why)
+
+
+def _check_unlocked(environ: Environ, path: ClientPath, location: str) -> None:
+    """Raises _Refused if the archive has got object lock since it was chosen."""
+    container = container_named(location)
+    if container is not None:
+        refused = locked_archive_refusal(environ[keys.INFO].container(environ, path.account, container))
+        if refused is not None:
+            raise _Refused(refused)
 
 
 def _check_policy(environ: Environ, version: str) -> None:

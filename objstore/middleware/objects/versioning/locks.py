@@ -51,6 +51,8 @@ from objstore.runtime.clock import Clock
 
 Handler = Callable[[Environ, StartResponse, ClientPath, ContainerInfo], Iterable[bytes]]
 _NO_EXPIRY = "Objects in a container with object lock cannot expire. Remove X-Delete-At, and use a lifecycle rule."
+_S3_LOCK_PREFIX = environ_key("x-amz-object-lock-")
+_NO_S3_HEADERS = "The Swift API cannot lock an object. Send the x-amz-object-lock-* headers with an S3 client."
 
 
 class LockedObjects:
@@ -100,8 +102,8 @@ class LockedObjects:
         _authorize(environ, info)
         if keys.S3_REQUEST in environ:
             environ.pop("HTTP_X_DELETE_AT", None)  # A copy has taken it from its source.
-        elif sets_expiry(environ):
-            raise LockRefused("InvalidRequest", _NO_EXPIRY)
+        else:
+            _check_swift_headers(environ)
         if requested_id(environ):
             return self._forward(environ, path, info)  # This makes an existing version current.
         lock = VersionLock.load(environ.pop(REQUESTED_LOCK_KEY, None))
@@ -125,8 +127,7 @@ class LockedObjects:
             _note_bypass(environ)
             self._pin(environ, path)
         elif keys.S3_REQUEST not in environ:
-            if sets_expiry(environ):
-                raise LockRefused("InvalidRequest", _NO_EXPIRY)
+            _check_swift_headers(environ)
             # The POST changes the link first, which must not happen if the version then refuses it.
             at = self._steps.current(environ, path).version
             refused = at and expected_refusal({**at_version(environ, path, at), "REQUEST_METHOD": "DELETE"})
@@ -185,6 +186,14 @@ def _authorize(environ: Environ, info: ContainerInfo) -> None:
     denied = denial(Request(environ), info.write_acl, info)
     if denied is not None:
         raise VersioningRefused(denied)
+
+
+def _check_swift_headers(environ: Environ) -> None:
+    """Raises LockRefused if a write of the Swift API sets an expiry time, or requests a lock that it would not get."""
+    if sets_expiry(environ):
+        raise LockRefused("InvalidRequest", _NO_EXPIRY)
+    if any(key.startswith(_S3_LOCK_PREFIX) for key in environ):
+        raise LockRefused("InvalidRequest", _NO_S3_HEADERS)
 
 
 def _note_bypass(environ: Environ) -> None:

@@ -4,8 +4,10 @@ import hmac
 
 import pytest
 
+from objstore.authz.object_lock import lock_refusal
 from objstore.core.errors import ClientDisconnected
 from objstore.core.info import AccountInfo, ContainerInfo
+from objstore.core.object_lock import LockRefused
 from objstore.http.wsgi.environ import AUTHORIZE, INFO
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
@@ -78,6 +80,11 @@ def post(store, fields, files, path=PATH, body=None, type_="multipart/form-data;
         headers={"Content-Type": type_},
         **{"wsgi.input": Slow(body), INFO: INFOS, "CONTENT_LENGTH": str(len(body))},
     )
+
+
+def test_a_refusal_by_object_lock_names_its_cause():
+    reply = post(lock_refusal(LockRefused("InvalidRequest", "Objects cannot expire.")), signed(), [("f", "1")])
+    assert reply.status == 400 and b"FormPost: Objects cannot expire." in reply.body
 
 
 def test_files_become_objects():
