@@ -22,14 +22,14 @@ import { RequestError, fetchOk } from "./requests.js";
 
 /**
  * @typedef {{name: string, version_id: string, is_latest: boolean, bytes: number, last_modified: string,
- *     slo_etag?: string}} VersionRow
+ *     content_type: string, slo_etag?: string}} VersionRow
  */
 
 /**
  * A bucket's main settings, and the user's rights in it: "list", "read", "write" and "delete".
  *
  * @typedef {{rights: string[], is_owner: boolean, can_sign: boolean, is_public: boolean, is_versioned: boolean,
- *     may_have_public_objects: boolean, quota_bytes: number | null, quota_count: number | null}} Summary
+ *     has_object_lock?: boolean, may_have_public_objects: boolean, quota_bytes: number | null, quota_count: number | null}} Summary
  */
 
 const SESSION = "objstore.session";

@@ -1,16 +1,17 @@
-// The labels beside a bucket's name: public, versioned, its quota, and the rights of a user who does not own it.
+// The labels beside a bucket's name: public, versioned, object lock, its quota, and the rights of a user who does not own it.
 
 import { element } from "./dom.js";
 import { countText, sizeText } from "./text.js";
 
 /** @param {import("./account.js").Summary} summary */
-export function badgesOf({ rights, is_owner: isOwner, is_public: isPublic, is_versioned: isVersioned, quota_bytes: bytes, quota_count: count }) {
+export function badgesOf({ rights, is_owner: isOwner, is_public: isPublic, is_versioned: isVersioned, has_object_lock: hasLock, quota_bytes: bytes, quota_count: count }) {
     const quotas = [...(bytes === null ? [] : [sizeText(bytes)]), ...(count === null ? [] : [countText(count, "object")])];
     const [reads, writes] = [rights.includes("read"), rights.includes("write")];
     const access = reads && writes ? "Read and write" : reads ? "Read only" : writes ? "Write only" : "Limited access";
     return [
         isPublic ? badge("doubtful", "Public", "Anonymous clients have access.") : null,
         isVersioned ? badge("accent", "Versioned", "Earlier versions of objects are kept.") : null,
+        hasLock ? badge("accent", "Object lock", "Versions can be protected from deletion.") : null,
         quotas.length > 0 ? badge("faint", `Quota ${quotas.join(", ")}`, "Uploads beyond the quota are refused.") : null,
         isOwner ? null : badge("good", access, "These are your rights in this bucket."),
     ].filter((each) => each !== null);

@@ -5,9 +5,11 @@ import { aws, isS3Name, objstore, quoted } from "./commands.js";
 import { commandNote, confirmRemoval, openForm } from "./dialogs.js";
 import { element, icon, iconButton, nameOf, searchField } from "./dom.js";
 import { addressOf } from "./objects.js";
-import { removeContainer } from "./removal.js";
+import { removeContainer, removeLockableVersions } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
+import { checkField } from "./settings/fields.js";
+import { lockFields } from "./settings/object_lock.js";
 import { countText, dateText, sizeText } from "./text.js";
 
 /**
@@ -86,14 +88,21 @@ export function bucketsView(account) {
 
     /** @param {BucketRow} row */
     async function remove(row) {
-        const [first] = await account.allVersions(row.name);
+        const [[first], summary] = await Promise.all([account.allVersions(row.name), account.summary(row.name)]);
+        const mayBeLocked = first !== undefined && summary.has_object_lock;
+        const bypass = checkField("Also delete versions that are retained in governance mode");
+        const lockNote = element("p", { class: "doubtful" }, "The bucket has object lock. The deletion stops at a protected version, and the versions that were deleted before it are lost.");
         confirmRemoval({
             title: "Delete this bucket?",
             name: row.name,
             explanation: first ? "All its objects, including earlier versions, will be permanently deleted." : "The bucket is empty.",
             holdsSomething: first !== undefined,
+            fields: mayBeLocked ? [lockNote, bypass.node] : [],
             command: [...aws(account, row.name, "s3", "rb", "--force", `s3://${row.name}`), ...objstore(account, "rm", "-r", row.name)],
             async run(say) {
+                if (mayBeLocked) {
+                    await removeLockableVersions(account, row.name, bypass.isOn(), (count) => say(`${countText(count, "version")} deleted …`));
+                }
                 await removeContainer(account, row.name, (count) => say(`${countText(count, "object")} deleted …`));
                 list.drop(row);
             },
@@ -116,23 +125,30 @@ function openNewBucket(account, created) {
     const field = element("input", { autocomplete: "off", autocapitalize: "none", spellcheck: "false", required: true, dir: "auto" });
     const name = () => field.value.trim();
     const versions = element("input", { type: "checkbox" });
+    const versionsLabel = element("label", { class: "check" }, versions, "Keep earlier versions of replaced and deleted objects");
+    const lock = lockFields(null);
     const advice = element("p", { class: "faint" });
     const command = commandNote(async () => {
         const bucket = name() || "my-bucket";
+        if (lock.isOn()) {
+            return objstore(account, "bucket", "create", bucket, "--lock", lock.option());
+        }
         const versioning = aws(account, bucket, "s3api", "put-bucket-versioning", "--bucket", bucket, "--versioning-configuration", "Status=Enabled");
         const swift = `swift post ${quoted(bucket)}${versions.checked ? " -H 'X-Versions-Enabled: true'" : ""}`;
         return isS3Name(bucket) ? [[...aws(account, bucket, "s3", "mb", `s3://${bucket}`), ...(versions.checked ? versioning : [])].join("\n")] : [swift];
     });
     openForm({
         title: "New bucket",
-        content: [element("label", {}, "Name", field), advice, element("label", { class: "check" }, versions, "Keep earlier versions of replaced and deleted objects"), command.node],
+        content: [element("label", {}, "Name", field), advice, versionsLabel, lock.node, command.node],
         action: "Create",
         isReady() {
             const isOdd = name() !== "" && !isS3Name(name());
             advice.className = isOdd ? "doubtful" : "faint";
             advice.textContent = `${isOdd ? "S3 clients may refuse this name. " : ""}Use 3 to 63 lower-case letters, digits, hyphens and dots.`;
+            versions.checked ||= lock.isOn();
+            versions.disabled = lock.isOn();
             command.update();
-            return name() !== "";
+            return lock.isReady() && name() !== "";
         },
         async run() {
             if (name().includes("/")) {
@@ -142,7 +158,13 @@ function openNewBucket(account, created) {
                 throw new Error("A bucket with this name already exists.");
             }
             await account.makeContainer(name(), versions.checked);
-            await created();
+            try {
+                await (lock.isOn() && lock.save(account, name()));
+            } catch (error) {
+                throw new Error(`The bucket was created without object lock, which you can enable in its Settings. ${/** @type {Error} */ (error).message}`);
+            } finally {
+                await created();
+            }
         },
     });
 }

@@ -80,11 +80,12 @@ export function openForm({ title, content, action, isDangerous = false, run, isR
  * @param {string} options.explanation
  * @param {boolean} options.holdsSomething
  * @param {string} [options.action] the label of the submit button
+ * @param {Node[]} [options.fields] further content, which precedes the field for the name
  * @param {string | string[]} [options.command] the equivalent command
  * @param {string} [options.prompt] the label of the field for the name
  * @param {(say: (text: string) => void) => Promise<void>} options.run
  */
-export function confirmRemoval({ title, name, shown = name, explanation, holdsSomething, action = "Delete", command, prompt = "Type or paste its name to confirm", run }) {
+export function confirmRemoval({ title, name, shown = name, explanation, holdsSomething, fields = [], action = "Delete", command, prompt = "Type or paste its name to confirm", run }) {
     const typed = element("input", { autocomplete: "off", spellcheck: "false", dir: "auto" });
     const label = element("label", {}, prompt, typed);
     openForm({
@@ -92,6 +93,7 @@ export function confirmRemoval({ title, name, shown = name, explanation, holdsSo
         content: [
             element("p", {}, nameOf(shown, "whole")),
             element("p", {}, explanation),
+            ...fields,
             ...(holdsSomething ? [label] : []),
             ...(command ? [commandText(command)] : []),
         ],

@@ -1,19 +1,23 @@
-// The dialog for one object: its preview, metadata, earlier versions and links.
+// The dialog for one object: its preview, metadata, versions and links.
 
 import { openAccess } from "./access_dialog.js";
 import { aws, objstore } from "./commands.js";
 import { commandNote, commandText, copyButton, openDialog, openForm } from "./dialogs.js";
-import { element, icon, nameOf } from "./dom.js";
+import { element, icon, iconButton, nameOf } from "./dom.js";
 import { downloadObject } from "./downloads.js";
 import { qrPicture } from "./qr_code.js";
 import { orIfForbidden } from "./requests.js";
+import { s3Request } from "./s3.js";
 import { encryptionOf } from "./settings/encryption.js";
+import { textIn } from "./settings/fields.js";
 import { openTags } from "./tags_dialog.js";
 import { dateText, sizeText } from "./text.js";
+import { lockFacts, lockOf, openLock, openVersionRemoval } from "./version_lock.js";
 
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
 /** @typedef {import("./account.js").VersionRow} VersionRow */
 
+const DELETE_MARKER = "application/x-deleted";
 const TEXT_BYTES = 65536;
 const PICTURE_BYTES_MAX = 50 * 1024 * 1024;
 const PRESIGNED_S_MAX = 7 * 86400;
@@ -37,6 +41,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
     const preview = element("div", { class: "preview" });
     const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
     const lastBasicFact = facts.lastElementChild;
+    const lock = element("dl", { hidden: true });
     const versions = element("section", { hidden: true });
     const download = () => attempt(() => downloadObject(account, container, row, may.sign));
     const footer = element(
@@ -47,13 +52,13 @@ export function openObject(account, container, row, may, { remove, changed }) {
         element("button", { type: "button", class: "main needs-content", click: download }, icon("download"), "Download"),
     );
     const name = element("p", {}, nameOf(row.name, "whole"));
-    const expiry = element("button", { type: "button", hidden: !may.write || !may.remove, click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
+    const expiry = element("button", { type: "button", hidden: !may.write || !may.remove || may.lock, click: () => (dialog.close(), openExpiry(account, container, row.name)) }, "Expire");
     const tags = element("button", { type: "button", hidden: !may.write, click: () => attempt(() => openTags(account, container, row.name, () => dialog.close())) }, "Tags");
     const access = element("button", { type: "button", hidden: !may.own, click: () => openAccess(account, container, row.name) }, "Access");
     footer.prepend(expiry, tags, access);
     const place = `${container}/${row.name}`;
     const commands = [...aws(account, container, "s3", "cp", `s3://${place}`, "."), ...objstore(account, "cp", `objstore:${place}`, ".")];
-    const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(commands, "Download command"), footer);
+    const dialog = openDialog("Object", name, preview, facts, lock, versions, message, commandText(commands, "Download command"), footer);
 
     /**
      * Runs an action and displays any error.
@@ -69,17 +74,46 @@ export function openObject(account, container, row, may, { remove, changed }) {
         }
     }
 
-    /** @param {VersionRow} version */
-    async function restore(version) {
-        await account.restore(container, version);
+    function versionsChanged() {
         dialog.close();
         changed();
     }
 
+    /** Shows the lock of the current version, if the user may read it. */
+    async function showLock() {
+        const found = may.lock ? await lockOf(account, container, row).catch(orIfForbidden(null)) : null;
+        lock.replaceChildren(...pairs(found ? lockFacts(found) : {}));
+        lock.hidden = !found;
+    }
+
+    /** @param {VersionRow} version */
+    function versionItem(version) {
+        const [when, isMarker] = [dateText(version.last_modified), version.content_type.startsWith(DELETE_MARKER)];
+        const name = version.is_latest ? "the current version" : `the version of ${when}`;
+        /** @type {(text: string, act: () => Promise<void>) => HTMLElement} */
+        const button = (text, act) => element("button", { type: "button", "aria-label": `${text} ${name}`, click: () => attempt(act) }, text);
+        return element(
+            "li",
+            {},
+            element("span", {}, when),
+            element("span", { class: "faint" }, isMarker ? "Delete marker" : sizeText(version.bytes)),
+            version.is_latest || isMarker ? null : button("Restore", () => account.restore(container, version).then(versionsChanged)),
+            may.lock && !isMarker ? button("Lock", () => openLock(account, container, version, () => void attempt(showLock))) : null,
+            may.remove ? iconButton("remove", `Delete ${name}`, () => attempt(() => openVersionRemoval(account, container, version, may.lock && !isMarker, versionsChanged))) : null,
+        );
+    }
+
+    /** @type {(title: string, rows: VersionRow[]) => HTMLElement[]} */
+    const versionList = (title, rows) => (rows.length > 0 ? [element("h3", {}, title), element("ul", { class: "versions" }, ...rows.map(versionItem))] : []);
+
+    void attempt(showLock);
     void attempt(async () => {
-        // A proxy of an earlier release cannot report the encryption. The line is then left out.
-        const encryption = await encryptionOf(account, container, row.name).catch(() => null);
-        lastBasicFact?.after(...pairs(encryption ? { Encryption: encryption.text } : {}));
+        // A proxy of an earlier release cannot report these facts. Their lines are then left out.
+        const [encryption, storageClass] = await Promise.all([
+            encryptionOf(account, container, row.name).catch(() => null),
+            s3Request(account, "GET", container, "objectStorageClass", { key: row.name }).catch(() => null),
+        ]);
+        lastBasicFact?.after(...pairs({ ...(storageClass && { "Storage class": textIn(storageClass.xml, "StorageClass") }), ...(encryption && { Encryption: encryption.text }) }));
         if (encryption?.needsClientKey) {
             message.textContent = "Only an S3 client that has the object's key can read it.";
             footer.querySelectorAll(".needs-content").forEach((button) => button.setAttribute("disabled", ""));
@@ -93,10 +127,11 @@ export function openObject(account, container, row, may, { remove, changed }) {
         facts.append(...pairs({ ...end, ...metadata }));
         const tagged = Object.entries(await account.tags(container, row.name).catch(orIfForbidden({}))).map(([key, value]) => `${key}=${value}`);
         facts.append(...pairs(tagged.length > 0 ? { Tags: tagged.join(", ") } : {}));
-        const older = (await account.versions(container, row.name).catch(orIfForbidden([]))).filter((version) => !version.is_latest);
-        const items = older.map((version) => versionItem(version, () => attempt(() => restore(version))));
-        versions.append(element("h3", {}, "Earlier versions"), element("ul", { class: "versions" }, ...items), commandText(objstore(account, "versions", place, "--restore", "ID")));
-        versions.hidden = older.length === 0;
+        const all = await account.versions(container, row.name).catch(orIfForbidden([]));
+        const [current, older] = [all.filter((version) => may.lock && version.is_latest), all.filter((version) => !version.is_latest)];
+        const command = commandText(older.length > 0 ? objstore(account, "versions", place, "--restore", "ID") : []);
+        versions.append(...versionList("Current version", current), ...versionList("Earlier versions", older), command);
+        versions.hidden = current.length + older.length === 0;
     });
 }
 
@@ -123,16 +158,6 @@ function openExpiry(account, container, name) {
 /** @param {Record<string, string>} facts */
 function pairs(facts) {
     return Object.entries(facts).flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]);
-}
-
-/**
- * @param {VersionRow} version
- * @param {() => void} restore
- */
-function versionItem(version, restore) {
-    const when = dateText(version.last_modified);
-    const button = element("button", { type: "button", "aria-label": `Restore the version of ${when}`, click: restore }, "Restore");
-    return element("li", {}, element("span", {}, when), element("span", { class: "faint" }, sizeText(version.bytes)), button);
 }
 
 /**

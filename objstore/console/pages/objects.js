@@ -17,11 +17,12 @@ import { chosenFiles, droppedFiles } from "./uploads.js";
 
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
 /** @typedef {import("./account.js").FolderRow} FolderRow */
-/** @typedef {{own: boolean, sign: boolean, write: boolean, remove: boolean}} Abilities the actions that the view offers */
+/** @typedef {{own: boolean, sign: boolean, write: boolean, remove: boolean, lock: boolean}} Abilities the actions that the view offers */
 
 const PAGE_ROWS = 1000;
 const PAUSE_MS = 200;
 const REFRESHED_MAX = 5000; // A longer list is not reloaded after each upload.
+const HIDDEN_ONLY = "The bucket has object lock. Deleting an object hides it behind a delete marker, and keeps its versions. To delete a version permanently, open the object instead.";
 
 /**
  * Returns the address of the view of a bucket, or of a folder in it.
@@ -46,7 +47,7 @@ export function objectsView(account, uploads, container, folder) {
     const selection = new Selection(() => list.rows, showSelection);
     const badges = element("span", { class: "badges" });
     /** @type {Abilities} */
-    const may = { own: false, sign: false, write: true, remove: true };
+    const may = { own: false, sign: false, write: true, remove: true, lock: false };
     const described = describe();
     let timer = 0;
 
@@ -74,7 +75,7 @@ export function objectsView(account, uploads, container, folder) {
         if (summary) {
             // Without the right to read every object, a policy may still grant rights to some, so nothing is hidden.
             const has = (/** @type {string} */ right) => summary.is_owner || summary.rights.includes(right) || !summary.rights.includes("read");
-            Object.assign(may, { own: summary.is_owner, sign: summary.can_sign, write: has("write"), remove: has("delete") });
+            Object.assign(may, { own: summary.is_owner, sign: summary.can_sign, write: has("write"), remove: has("delete"), lock: summary.has_object_lock === true });
             badges.replaceChildren(...badgesOf(summary));
         }
         ofBucket.hidden = !may.own;
@@ -117,7 +118,7 @@ export function objectsView(account, uploads, container, folder) {
         confirmRemoval({
             title: "Delete this object?",
             name: row.name,
-            explanation: "The object will be permanently deleted, unless the bucket keeps versions.",
+            explanation: may.lock ? HIDDEN_ONLY : "The object will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: false,
             command: [...aws(account, container, "s3", "rm", `s3://${container}/${row.name}`), ...objstore(account, "rm", `${container}/${row.name}`)],
             async run() {
@@ -132,7 +133,7 @@ export function objectsView(account, uploads, container, folder) {
         confirmRemoval({
             title: "Delete this folder?",
             name: row.subdir,
-            explanation: "All objects in the folder will be permanently deleted, unless the bucket keeps versions.",
+            explanation: may.lock ? HIDDEN_ONLY : "All objects in the folder will be permanently deleted, unless the bucket keeps versions.",
             holdsSomething: true,
             command: [...aws(account, container, "s3", "rm", "--recursive", `s3://${container}/${row.subdir}`), ...objstore(account, "rm", "-r", `${container}/${row.subdir}`)],
             async run(say) {
@@ -150,7 +151,7 @@ export function objectsView(account, uploads, container, folder) {
             title: `Delete ${counts.join(" and ")}?`,
             name: "delete",
             shown: rows.map((row) => keyOf(row).slice(folder.length)).join("\n"),
-            explanation: `These items${folders.length > 0 ? " and all objects in the folders" : ""} will be permanently deleted, unless the bucket keeps versions.`,
+            explanation: may.lock ? HIDDEN_ONLY : `These items${folders.length > 0 ? " and all objects in the folders" : ""} will be permanently deleted, unless the bucket keeps versions.`,
             holdsSomething: rows.length > 1 || folders.length > 0,
             prompt: "Type “delete” to confirm",
             async run(say) {

@@ -1,6 +1,7 @@
 // Deletion of objects, large objects with their segments, folders, and containers with all their content.
 
 import { RequestError, meaningOf, pause } from "./requests.js";
+import { s3Request } from "./s3.js";
 
 /** @typedef {import("./account.js").Account} Account */
 /** @typedef {import("./account.js").ObjectRow} ObjectRow */
@@ -10,6 +11,7 @@ const TRIES = 5;
 const PAUSE_MS = 1000;
 const AT_ONCE = 8;
 const REPORT = { Accept: "application/json" };
+export const BYPASS = { "x-amz-bypass-governance-retention": "true" };
 
 /**
  * Deletes objects from a container. Like every function in this module, it can throw RequestError.
@@ -68,7 +70,7 @@ export async function removeBelow(account, container, prefix, progress) {
 export async function removeContainer(account, container, progress) {
     await removeBelow(account, container, "", progress);
     for (let attempt = 1; ; attempt++) {
-        await removeVersions(account, container);
+        await forEachVersion(account, container, (row) => removeVersion(account, container, row));
         try {
             await account.ask("DELETE", container);
             return;
@@ -86,10 +88,44 @@ export async function removeContainer(account, container, progress) {
 }
 
 /**
+ * Deletes the versions of a bucket with object lock, and stops at the first protected one. It adds no delete markers,
+ * which would hide the objects that must stay.
+ *
  * @param {Account} account
- * @param {string} container a container that has only versions left
+ * @param {string} bucket
+ * @param {boolean} bypasses whether to bypass governance retention
+ * @param {(count: number) => void} progress called with the number of versions deleted so far
  */
-async function removeVersions(account, container) {
+export async function removeLockableVersions(account, bucket, bypasses, progress) {
+    let count = 0;
+    await forEachVersion(account, bucket, async (row) => {
+        await deleteVersion(account, bucket, row, bypasses).catch((/** @type {RequestError} */ error) => {
+            throw new RequestError(`The bucket was not deleted, because a version of ${row.name} remains. ${error.message}`, error.status);
+        });
+        progress(++count);
+    });
+}
+
+/**
+ * Deletes a version with S3's operation, which can bypass governance retention and states why it refuses.
+ *
+ * @param {Account} account
+ * @param {string} bucket
+ * @param {VersionRow} version
+ * @param {boolean} bypasses
+ */
+export async function deleteVersion(account, bucket, version, bypasses) {
+    await s3Request(account, "DELETE", bucket, "objectVersion", { key: version.name, versionId: version.version_id, headers: bypasses ? BYPASS : {} });
+}
+
+/**
+ * Runs an action for all versions, several at a time. After a failure, it waits for those that are under way.
+ *
+ * @param {Account} account
+ * @param {string} container
+ * @param {(row: VersionRow) => Promise<void>} act
+ */
+async function forEachVersion(account, container, act) {
     /** @type {VersionRow | undefined} */
     let last;
     for (;;) {
@@ -98,7 +134,9 @@ async function removeVersions(account, container) {
             return;
         }
         for (let at = 0; at < rows.length; at += AT_ONCE) {
-            await Promise.all(rows.slice(at, at + AT_ONCE).map((row) => removeVersion(account, container, row)));
+            const running = rows.slice(at, at + AT_ONCE).map(act);
+            await Promise.allSettled(running);
+            await Promise.all(running);
         }
         last = rows[rows.length - 1];
     }

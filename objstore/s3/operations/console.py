@@ -2,6 +2,9 @@
 
 PUT ?s3=publicLevel               The body is no, read or list, as for `objstore bucket set --public`.
 GET ?s3=objectEncryption&key=K    The object's encryption, which HeadObject hides without a customer's key.
+GET ?s3=objectStorageClass&key=K  The object's storage class, which the Swift API does not show.
+DELETE ?s3=objectVersion&key=K    DeleteObject for the version in versionId. It can bypass governance retention.
+GET ?s3=websiteHost               The host name of the bucket's website.
 """
 
 from __future__ import annotations
@@ -20,9 +23,15 @@ from objstore.http.wsgi.subrequest import SubResponse, child_environ
 from objstore.http.wsgi.subrequest import call as send
 from objstore.s3.access import acls, policies
 from objstore.s3.access.public_level import NO_POLICY, READ_ACL, SETTABLE_LEVELS, set_level
-from objstore.s3.call import SOURCE, S3Call, query_of_version
+from objstore.s3.access.settings import authorized_info
+from objstore.s3.actions import s3_request
+from objstore.s3.call import SOURCE, S3Call
+from objstore.s3.object_changes import head_object
+from objstore.s3.operations import deletions
+from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import Content, document, parsed
 from objstore.s3.protocol.errors import S3Error
+from objstore.s3.website.hosts import website_host
 
 _LEVEL_BYTES_MAX = 64
 _OF_ACCESS = {**policies.OPERATIONS, **acls.OPERATIONS}
@@ -30,15 +39,31 @@ _OF_ACCESS = {**policies.OPERATIONS, **acls.OPERATIONS}
 
 def object_encryption(call: S3Call, app: WSGIApp) -> Response:
     """Reports an object's encryption to a caller who may read the object. Raises S3Error."""
-    response = call.subrequest("HEAD", key=call.key, query=query_of_version(call.query.get("versionId")))
-    if not response.is_success:
-        raise call.failure(response)
-    response.discard()
-    found = ObjectEncryption.load(response.headers.get(ENCRYPTION))
+    found = ObjectEncryption.load(head_object(call).get(ENCRYPTION))
     content: list[tuple[str, Content]] = [] if found is None else [("SSEAlgorithm", found.mode)]
     if found is not None and found.mode == SSE_KMS:
         content.append(("KMSMasterKeyID", found.key or DEFAULT_KMS_KEY))
-    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document("ObjectEncryption", content))
+    return _xml("ObjectEncryption", content)
+
+
+def object_storage_class(call: S3Call, app: WSGIApp) -> Response:
+    """Reports an object's storage class to a caller who may read the object. Raises S3Error."""
+    return _xml("ObjectStorageClass", [("StorageClass", storage_classes.of_object(head_object(call)))])
+
+
+def delete_version(call: S3Call, app: WSGIApp) -> Response:
+    """Runs DeleteObject for one version. Raises S3Error."""
+    if "versionId" not in call.query:
+        raise S3Error("InvalidArgument", "The request must name a version in versionId.")
+    return deletions.delete(call)
+
+
+def get_website_host(call: S3Call, app: WSGIApp) -> Response:
+    """Reports the host name, unless the cluster serves no websites. It needs s3:GetBucketWebsite. Raises S3Error."""
+    call.environ[keys.S3_REQUEST] = s3_request(call.environ, call.target, {"website": ""})
+    authorized_info(call)
+    domains = call.settings.website_domain
+    return _xml("WebsiteHost", [("HostName", website_host(call.bucket, domains))] if domains else [])
 
 
 def put_public_level(call: S3Call, app: WSGIApp) -> Response:
@@ -48,6 +73,10 @@ def put_public_level(call: S3Call, app: WSGIApp) -> Response:
         raise S3Error("InvalidArgument", f"The body must be one of {', '.join(SETTABLE_LEVELS)}.")
     set_level(_TokenRequests(call, app), call.bucket, level)
     return Response(HTTPStatus.NO_CONTENT)
+
+
+def _xml(root: str, content: Content) -> Response:
+    return Response(HTTPStatus.OK, {"content-type": "application/xml"}, document(root, content))
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,5 +128,8 @@ class _TokenRequests:
 
 CONSOLE_OPERATIONS: dict[tuple[str, str, str], Callable[[S3Call, WSGIApp], Response]] = {
     ("GET", "object", "objectEncryption"): object_encryption,
+    ("GET", "object", "objectStorageClass"): object_storage_class,
+    ("DELETE", "object", "objectVersion"): delete_version,
+    ("GET", "bucket", "websiteHost"): get_website_host,
     ("PUT", "bucket", "publicLevel"): put_public_level,
 }

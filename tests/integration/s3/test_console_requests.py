@@ -85,3 +85,26 @@ def test_only_a_reader_learns_the_encryption_of_an_object(site):
     cases = ((MAIN, "&key=o"), (MAIN, "&key=missing"), (MAIN, ""), (MEMBER, "&key=o"), (ALT, "&key=missing"))
     found = [site.swift(who, "GET", f"/{name}", query=f"s3=objectEncryption{key}").status for who, key in cases]
     assert found == [200, 404, 400, 403, 403]
+
+
+def test_only_a_reader_learns_the_storage_class_and_only_the_owner_the_website_host(site):
+    name = site.bucket()
+    site.s3(MAIN, "PUT", f"/{name}/o", b"x", x_amz_storage_class="STANDARD_IA")
+    query = "s3=objectStorageClass&key=o"
+    assert site.swift(MEMBER, "GET", f"/{name}", query=query).status == 403
+    site.swift(MAIN, "POST", f"/{name}", x_container_read=MEMBER)
+    assert b">STANDARD_IA<" in site.swift(MEMBER, "GET", f"/{name}", query=query).body
+    found = [site.swift(who, "GET", f"/{name}", query="s3=websiteHost").status for who in (MAIN, MEMBER, None)]
+    assert found == [200, 403, 403]
+
+
+def test_deleting_a_version_needs_its_id_and_the_permission(site):
+    def delete(who, version):
+        return site.swift(who, "POST", f"/{name}", query=f"s3=objectVersion&method=DELETE&key=o{version}").status
+
+    name = site.bucket()
+    site.swift(MAIN, "POST", f"/{name}", x_versions_enabled="true", x_container_read=MEMBER)
+    version = "&versionId=" + site.s3(MAIN, "PUT", f"/{name}/o", b"x").headers["x-amz-version-id"]
+    assert [delete(who, version) for who in (MEMBER, ALT, None)] == [403] * 3
+    assert [delete(MAIN, each) for each in ("", "&versionId=", version)] == [400, 400, 204]
+    assert b"<Key>" not in site.s3(MAIN, "GET", f"/{name}?versions").body

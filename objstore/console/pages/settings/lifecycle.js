@@ -5,6 +5,7 @@ import { commandNote, openForm } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import { escaped, orIfAbsent, s3Request, serialized, tag } from "../s3.js";
 import { countText } from "../text.js";
+import { ruleBox, ruleList } from "./fields.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
 
@@ -27,38 +28,22 @@ export async function state(account, bucket) {
 
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, saved) {
-    /** @type {Set<RuleForm>} */
-    const rules = new Set();
-    const list = element("div", { class: "fields" });
-    const wanted = () => [...rules].map((rule) => rule.xml()).join("");
-    const changed = () => list.dispatchEvent(new Event("input", { bubbles: true }));
-
-    /** @param {Element | null} stored */
-    function add(stored) {
-        const rule = stored === null || leaves(stored).every((path) => EDITABLE.includes(path)) ? editableRule(stored) : keptRule(stored);
-        const remove = () => (rules.delete(rule), rule.node.remove(), changed());
-        rule.node.append(element("button", { type: "button", click: remove }, "Remove the rule"));
-        rules.add(rule);
-        list.append(rule.node);
-        changed();
-        rule.node.querySelector("input")?.focus();
-    }
-
-    (await storedRules(account, bucket)).forEach(add);
-    const before = wanted();
+    const isEditable = (/** @type {Element} */ stored) => leaves(stored).every((path) => EDITABLE.includes(path));
+    const rules = ruleList(await storedRules(account, bucket), (stored) => (stored && !isEditable(stored) ? keptRule(stored) : editableRule(stored)));
+    const before = rules.xml();
     const command = commandNote(async () => aws(account, bucket, "s3api", "put-bucket-lifecycle-configuration", "--bucket", bucket, "--lifecycle-configuration", "file://lifecycle.json"));
     const note = element("p", { class: "faint" }, "Rules also apply to existing objects. Without versioning, an expired object is permanently deleted.");
     const dialog = openForm({
         title: "Lifecycle rules",
-        content: [element("p", {}, nameOf(bucket, "whole")), note, list, element("button", { type: "button", click: () => add(null) }, "Add a rule"), command.node],
+        content: [element("p", {}, nameOf(bucket, "whole")), note, rules.node, command.node],
         action: "Save",
-        isReady: () => (command.update(), wanted() !== before),
+        isReady: () => (command.update(), rules.xml() !== before),
         async run() {
-            if (![...rules].every((rule) => rule.hasAction())) {
+            if (!rules.forms().every((rule) => rule.hasAction())) {
                 throw new Error("Each rule needs at least one number of days.");
             }
-            const body = `<LifecycleConfiguration>${wanted()}</LifecycleConfiguration>`;
-            await (rules.size > 0 ? s3Request(account, "PUT", bucket, "lifecycle", { body }) : s3Request(account, "DELETE", bucket, "lifecycle"));
+            const body = `<LifecycleConfiguration>${rules.xml()}</LifecycleConfiguration>`;
+            await (rules.forms().length > 0 ? s3Request(account, "PUT", bucket, "lifecycle", { body }) : s3Request(account, "DELETE", bucket, "lifecycle"));
             saved();
         },
     });
@@ -118,9 +103,3 @@ function keptRule(stored) {
     const note = element("p", { class: "faint" }, "This rule has settings that only an S3 client can edit. It is kept unchanged.");
     return { node: ruleBox(stored.querySelector("ID")?.textContent ?? "Rule", note), xml: () => serialized(stored), hasAction: () => true };
 }
-
-/**
- * @param {string} name
- * @param {...HTMLElement} content
- */
-const ruleBox = (name, ...content) => element("fieldset", { class: "rule" }, element("legend", {}, nameOf(name)), ...content);

@@ -19,13 +19,13 @@ const SETTABLE = ["no", "read", "list"];
 /**
  * @param {import("../account.js").Account} account
  * @param {string} bucket
- * @returns {Promise<{level: keyof typeof LEVELS, hasObjectAcls: boolean}>}
+ * @returns {Promise<{level: keyof typeof LEVELS, mayRead: boolean, hasObjectAcls: boolean}>}
  */
-async function storedLevel(account, bucket) {
+export async function storedLevel(account, bucket) {
     const [report, summary] = await Promise.all([account.access(bucket, "", ""), account.summary(bucket)]);
     const may = (/** @type {string} */ name) => report.rights.some((each) => each.right === name && each.is_allowed);
     const level = may("write") || may("delete") ? "write" : may("read") ? (may("list") ? "list" : "read") : summary.is_public ? "custom" : "no";
-    return { level, hasObjectAcls: summary.may_have_public_objects };
+    return { level, mayRead: may("read"), hasObjectAcls: summary.may_have_public_objects };
 }
 
 /** @type {Feature["state"]} */

@@ -5,13 +5,16 @@
 import { openDialog } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
 import * as encryption from "./encryption.js";
+import * as events from "./events.js";
 import * as lifecycle from "./lifecycle.js";
+import * as objectLock from "./object_lock.js";
 import * as policy from "./policy.js";
 import * as publicAccess from "./public_access.js";
 import * as quota from "./quota.js";
 import * as sharing from "./sharing.js";
 import * as tags from "./tags.js";
 import * as versioning from "./versioning.js";
+import * as website from "./website.js";
 
 /** @typedef {import("../account.js").Account} Account */
 
@@ -19,7 +22,7 @@ import * as versioning from "./versioning.js";
  * The module of a feature. Both functions throw RequestError if the setting cannot be read.
  *
  * @typedef {object} Feature
- * @property {(account: Account, bucket: string) => Promise<string>} state describes the current setting in a few words
+ * @property {(account: Account, bucket: string) => Promise<string | HTMLElement>} state describes the current setting in a few words
  * @property {(account: Account, bucket: string, changed: () => void) => Promise<void>} edit opens the editor, which calls changed() after it has saved
  */
 
@@ -29,8 +32,11 @@ const FEATURES = {
     Sharing: sharing,
     Policy: policy,
     Versioning: versioning,
+    "Object lock": objectLock,
     Lifecycle: lifecycle,
     Encryption: encryption,
+    Events: events,
+    Website: website,
     Quota: quota,
     Tags: tags,
 };
@@ -62,10 +68,10 @@ function featureRow(account, bucket, name, feature, changed) {
     const button = element("button", { type: "button", "aria-label": `Edit ${name.toLowerCase()}`, click: edit }, "Edit");
     let [latest, isOpening] = [0, false];
 
-    /** @param {string | Error} result */
+    /** @param {string | HTMLElement | Error} result */
     function show(result) {
         state.className = result instanceof Error ? "wrong" : "faint";
-        state.textContent = result instanceof Error ? result.message : result;
+        state.replaceChildren(result instanceof Error ? result.message : result);
     }
 
     async function load() {

@@ -1,7 +1,8 @@
 // Whether a bucket keeps the earlier versions of its objects.
 
 import { aws } from "../commands.js";
-import { element } from "../dom.js";
+import { openDialog } from "../dialogs.js";
+import { element, nameOf } from "../dom.js";
 import { openHeaderForm, storedHeaders } from "./header_form.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
@@ -15,6 +16,10 @@ export async function state(account, bucket) {
 
 /** @type {Feature["edit"]} */
 export async function edit(account, bucket, changed) {
+    if ((await account.summary(bucket)).has_object_lock) {
+        openDialog("Versioning", element("p", {}, nameOf(bucket, "whole")), element("p", {}, "Versioning is on. It cannot be suspended, because the bucket has object lock."));
+        return;
+    }
     const known = await storedHeaders(account, bucket);
     const isOn = element("input", { type: "checkbox", checked: known("x-versions-enabled").toLowerCase() === "true" });
     openHeaderForm(account, bucket, {
