@@ -152,6 +152,19 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         person.chooses_option("Encryption", "A named key (SSE-KMS)")
         person.sees("--encryption kms:")
 
+    def object_lock() -> None:
+        person.presses("Cancel")
+        person.presses("Edit object lock")
+        person.ticks("Enable object lock")
+        person.chooses_option("Default retention", "Compliance: nobody can lift it")
+        person.sees("--lock compliance:30d")
+
+    def website() -> None:
+        person.presses("Cancel")
+        person.presses("Edit website")
+        person.chooses_option("Website", "Serve the bucket's objects")
+        person.presses("Add a redirect")
+
     def object_() -> None:
         person.presses("Cancel")
         person.presses("Close")
@@ -250,6 +263,8 @@ def _pages(cluster: Cluster, person: Person, scratch: Path) -> dict[str, Callabl
         "policy": policy,
         "public": public,
         "encryption": encryption,
+        "object-lock": object_lock,
+        "website": website,
         "object": object_,
         "share": share,
         "access": access,

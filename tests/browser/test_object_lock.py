@@ -159,14 +159,18 @@ def test_deleting_a_bucket_bypasses_governance_only_on_request(owner, ask):
 
 
 def test_a_writer_without_the_permission_cannot_bypass_governance(cluster, user, ask):
-    account, writer = f"AUTH_{user.partition(':')[0]}", user.replace("owner", "writer")
+    account, writer = user.partition(":")[0], user.replace("owner", "writer")
     cluster.add_user(writer, KEY)
     headers = {"X-Storage-User": writer, "X-Storage-Pass": KEY}
     until(lambda: cluster.raw_request("GET", "/auth/v1.0", headers=headers)[0] == 200, "the proxy knows the user")
     create_locked(ask, "written", RULE)
-    ask("POST", "/written", headers={"X-Container-Read": writer, "X-Container-Write": writer})
+    statement = {"Effect": "Allow", "Action": "s3:DeleteObjectVersion", "Resource": "arn:aws:s3:::written/*"}
+    statement["Principal"] = {"AWS": f"arn:aws:iam::{account}:user/writer"}
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]}).encode()
+    assert ask("POST", "/written", policy, query="?s3=policy&method=PUT")[0] == 204
     ask("PUT", "/written/o", b"x")
     query = f"?s3=objectVersion&method=DELETE&key=o&versionId={versions(ask, 'written')[0]['version_id']}"
     bypass = {"x-amz-bypass-governance-retention": "true"}
-    assert cluster.request("POST", "/written", b"", bypass, user=writer, account=account, query=query)[0] == 403
+    status, _, body = cluster.request("POST", "/written", b"", bypass, user=writer, account=account, query=query)
+    assert (status, b"governance" in body.lower()) == (403, True), body
     assert [ask("POST", "/written", b"", each, query=query)[0] for each in ({}, bypass)] == [403, 204]

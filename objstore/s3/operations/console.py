@@ -55,6 +55,8 @@ def delete_version(call: S3Call, app: WSGIApp) -> Response:
     """Runs DeleteObject for one version. Raises S3Error."""
     if "versionId" not in call.query:
         raise S3Error("InvalidArgument", "The request must name a version in versionId.")
+    if not call.bucket_info.exists:  # DeleteObject would report a missing version as deleted.
+        raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket})
     return deletions.delete(call)
 
 

@@ -108,3 +108,5 @@ def test_deleting_a_version_needs_its_id_and_the_permission(site):
     assert [delete(who, version) for who in (MEMBER, ALT, None)] == [403] * 3
     assert [delete(MAIN, each) for each in ("", "&versionId=", version)] == [400, 400, 204]
     assert b"<Key>" not in site.s3(MAIN, "GET", f"/{name}?versions").body
+    assert site.swift(MAIN, "DELETE", f"/{name}").status == 204
+    assert delete(MAIN, version) == 404
