@@ -77,6 +77,8 @@ def test_a_website_is_set_up_and_its_link_opens_it(owner, ask):
     owner.sees("The bucket is not public, so visitors cannot read its pages.")
     owner.types("Error document", " 404.html ")
     owner.presses("Add a redirect")
+    owner.presses("Save")
+    owner.sees("A redirect must change the host, the protocol or the key.")
     owner.types("If the key starts with", "old/")
     owner.types("Replacement", "new/")
     owner.presses("Save")

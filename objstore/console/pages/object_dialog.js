@@ -41,7 +41,8 @@ export function openObject(account, container, row, may, { remove, changed }) {
     const preview = element("div", { class: "preview" });
     const facts = element("dl", {}, ...pairs({ Size: sizeText(row.bytes), Type: row.content_type, Modified: dateText(row.last_modified) }));
     const lastBasicFact = facts.lastElementChild;
-    const lock = element("dl", { hidden: true });
+    /** @type {HTMLElement[]} */
+    let lockLines = [];
     const versions = element("section", { hidden: true });
     const download = () => attempt(() => downloadObject(account, container, row, may.sign));
     const footer = element(
@@ -58,7 +59,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
     footer.prepend(expiry, tags, access);
     const place = `${container}/${row.name}`;
     const commands = [...aws(account, container, "s3", "cp", `s3://${place}`, "."), ...objstore(account, "cp", `objstore:${place}`, ".")];
-    const dialog = openDialog("Object", name, preview, facts, lock, versions, message, commandText(commands, "Download command"), footer);
+    const dialog = openDialog("Object", name, preview, facts, versions, message, commandText(commands, "Download command"), footer);
 
     /**
      * Runs an action and displays any error.
@@ -82,8 +83,9 @@ export function openObject(account, container, row, may, { remove, changed }) {
     /** Shows the lock of the current version, if the user may read it. */
     async function showLock() {
         const found = may.lock ? await lockOf(account, container, row).catch(orIfForbidden(null)) : null;
-        lock.replaceChildren(...pairs(found ? lockFacts(found) : {}));
-        lock.hidden = !found;
+        lockLines.forEach((node) => node.remove());
+        lockLines = pairs(found ? lockFacts(found) : {});
+        facts.append(...lockLines);
     }
 
     /** @param {VersionRow} version */
@@ -92,15 +94,14 @@ export function openObject(account, container, row, may, { remove, changed }) {
         const name = version.is_latest ? "the current version" : `the version of ${when}`;
         /** @type {(text: string, act: () => Promise<void>) => HTMLElement} */
         const button = (text, act) => element("button", { type: "button", "aria-label": `${text} ${name}`, click: () => attempt(act) }, text);
-        return element(
-            "li",
-            {},
-            element("span", {}, when),
-            element("span", { class: "faint" }, isMarker ? "Delete marker" : sizeText(version.bytes)),
+        const buttons = element(
+            "span",
+            { class: "version-actions" },
             version.is_latest || isMarker ? null : button("Restore", () => account.restore(container, version).then(versionsChanged)),
             may.lock && !isMarker ? button("Lock", () => openLock(account, container, version, () => void attempt(showLock))) : null,
             may.remove ? iconButton("remove", `Delete ${name}`, () => attempt(() => openVersionRemoval(account, container, version, may.lock && !isMarker, versionsChanged))) : null,
         );
+        return element("li", {}, element("span", {}, when), element("span", { class: "faint" }, isMarker ? "Delete marker" : sizeText(version.bytes)), buttons);
     }
 
     /** @type {(title: string, rows: VersionRow[]) => HTMLElement[]} */
@@ -129,7 +130,7 @@ export function openObject(account, container, row, may, { remove, changed }) {
         facts.append(...pairs(tagged.length > 0 ? { Tags: tagged.join(", ") } : {}));
         const all = await account.versions(container, row.name).catch(orIfForbidden([]));
         const [current, older] = [all.filter((version) => may.lock && version.is_latest), all.filter((version) => !version.is_latest)];
-        const command = commandText(older.length > 0 ? objstore(account, "versions", place, "--restore", "ID") : []);
+        const command = commandText(older.length > 0 ? objstore(account, "versions", place, "--restore", "ID") : [], "Restore command");
         versions.append(...versionList("Current version", current), ...versionList("Earlier versions", older), command);
         versions.hidden = current.length + older.length === 0;
     });

@@ -69,6 +69,9 @@ export async function edit(account, bucket, changed) {
             if (mode.value() && !isS3Name(bucket)) {
                 throw new Error("A website needs a bucket name that can be part of a host name: 3 to 63 lower-case letters, digits, hyphens and dots.");
             }
+            if (mode.value() === "serve" && rules.forms().some((rule) => rule.loops())) {
+                throw new Error("A redirect must change the host, the protocol or the key.");
+            }
             await (mode.value() ? s3Request(account, "PUT", bucket, "website", { body: tag("WebsiteConfiguration", wanted()) }) : s3Request(account, "DELETE", bucket, "website"));
             changed();
         },
@@ -155,5 +158,6 @@ function ruleForm(stored) {
         return tag("RoutingRule", (condition && tag("Condition", condition)) + tag("Redirect", redirect));
     }
 
-    return { node: ruleBox(stored ? "Redirect" : "New redirect", prefix.node, status.node, ...host.nodes, change.node, key.node, code.node), xml };
+    const loops = () => !stored && !host.xml() && (!change.value() || (change.value() === "ReplaceKeyPrefixWith" && key.value() === prefix.value()));
+    return { node: ruleBox(stored ? "Redirect" : "New redirect", prefix.node, status.node, ...host.nodes, change.node, key.node, code.node), xml, loops };
 }
