@@ -28,6 +28,7 @@ from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import S3Target
 from objstore.s3.routes import check_headers, level, operation_of
 from objstore.s3.settings import S3Settings
+from objstore.s3.website.console import get_host
 
 PARAMETER = "s3"
 SETTINGS = frozenset(
@@ -38,6 +39,7 @@ SETTINGS = frozenset(
     }
 )  # fmt: skip
 """The available subresources. The others transfer data or need the identity of a signer."""
+_OWN_OPERATIONS = {**CONSOLE_OPERATIONS, ("GET", "bucket", "websiteHost"): get_host}
 _MARK = f"{PARAMETER}="
 _TOKEN = "HTTP_X_AUTH_TOKEN"
 
@@ -65,7 +67,7 @@ class SwiftSubresources:
         if not token and PRINCIPAL not in environ:  # The filter has already consumed the token of a role's session.
             raise S3Error("AccessDenied", "The request requires a token in X-Auth-Token.")
         method = _method(environ, query)
-        own = CONSOLE_OPERATIONS.get((method, level(target), query[PARAMETER]))
+        own = _OWN_OPERATIONS.get((method, level(target), query[PARAMETER]))
         s3_query = _version_query(query) if own else _s3_query(query)
         operation = (lambda call: own(call, with_token)) if own else operation_of(method, target, s3_query)
         environ.setdefault(keys.FINISH, [])  # The copied environ must share this list with the server.

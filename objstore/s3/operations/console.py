@@ -4,7 +4,6 @@ PUT ?s3=publicLevel               The body is no, read or list, as for `objstore
 GET ?s3=objectEncryption&key=K    The object's encryption, which HeadObject hides without a customer's key.
 GET ?s3=objectStorageClass&key=K  The object's storage class, which the Swift API does not show.
 DELETE ?s3=objectVersion&key=K    DeleteObject for the version in versionId. It can bypass governance retention.
-GET ?s3=websiteHost               The host name of the bucket's website.
 """
 
 from __future__ import annotations
@@ -23,15 +22,12 @@ from objstore.http.wsgi.subrequest import SubResponse, child_environ
 from objstore.http.wsgi.subrequest import call as send
 from objstore.s3.access import acls, policies
 from objstore.s3.access.public_level import NO_POLICY, READ_ACL, SETTABLE_LEVELS, set_level
-from objstore.s3.access.settings import authorized_info
-from objstore.s3.actions import s3_request
 from objstore.s3.call import SOURCE, S3Call
 from objstore.s3.object_changes import head_object
 from objstore.s3.operations import deletions
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.documents import Content, document, parsed
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.website.hosts import website_host
 
 _LEVEL_BYTES_MAX = 64
 _OF_ACCESS = {**policies.OPERATIONS, **acls.OPERATIONS}
@@ -58,14 +54,6 @@ def delete_version(call: S3Call, app: WSGIApp) -> Response:
     if not call.bucket_info.exists:  # DeleteObject would report a missing version as deleted.
         raise S3Error("NoSuchBucket", fields={"BucketName": call.bucket})
     return deletions.delete(call)
-
-
-def get_website_host(call: S3Call, app: WSGIApp) -> Response:
-    """Reports the host name, unless the cluster serves no websites. It needs s3:GetBucketWebsite. Raises S3Error."""
-    call.environ[keys.S3_REQUEST] = s3_request(call.environ, call.target, {"website": ""})
-    authorized_info(call)
-    domains = call.settings.website_domain
-    return _xml("WebsiteHost", [("HostName", website_host(call.bucket, domains))] if domains else [])
 
 
 def put_public_level(call: S3Call, app: WSGIApp) -> Response:
@@ -132,6 +120,5 @@ CONSOLE_OPERATIONS: dict[tuple[str, str, str], Callable[[S3Call, WSGIApp], Respo
     ("GET", "object", "objectEncryption"): object_encryption,
     ("GET", "object", "objectStorageClass"): object_storage_class,
     ("DELETE", "object", "objectVersion"): delete_version,
-    ("GET", "bucket", "websiteHost"): get_website_host,
     ("PUT", "bucket", "publicLevel"): put_public_level,
 }
