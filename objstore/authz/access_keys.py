@@ -31,6 +31,7 @@ class CredentialSession:
     policy: The session policy, which narrows the user's permissions. None leaves them unchanged.
     values: The condition values of a role's session, such as the claims of a web identity.
     parent: The ID and the fingerprint of the access key that assumed the role, or None.
+    trust_digest: The role's trust_digest, if the session ends when that changes. Otherwise ''.
     """
 
     began_s: int
@@ -39,6 +40,7 @@ class CredentialSession:
     policy: AccessPolicy | None = None
     values: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
     parent: tuple[str, str] | None = None
+    trust_digest: str = ""
 
 
 Identify = Callable[[Environ], None]
@@ -69,6 +71,8 @@ class AccessKey:
     """Returns whether the auth filter may have users in an account or group, given its name in ACLs."""
     is_administrator: bool = False
     """Whether the key may manage the account's identities without a policy: it is an owner's and does not expire."""
+    trust_digest: str = ""
+    """For the key of a role, a value that changes with its trust policy and the providers that this policy names."""
 
 
 class AccessKeys(Protocol):

@@ -8,6 +8,7 @@ Names are unique without regard to case, and each table has the lower-case name 
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -134,6 +135,13 @@ class IamDirectory:
         """Returns the account's own or the AWS-managed policy with this ARN."""
         found = self.policies.get(arn.rpartition("/")[2].lower())
         return found if found is not None and self.arn_of(POLICY, found) == arn else AWS_MANAGED.get(arn)
+
+    def trust_digest(self, role: IamIdentity) -> str:
+        """Returns a value that changes with a role's trust policy, and with the providers that the policy names."""
+        # Parsing removes the white space and the escapes, which do not change the policy's meaning.
+        trust = json.dumps(json.loads(role.trust), sort_keys=True)
+        named = {key: sorted(each.client_ids) for key, each in self.providers.items() if key in trust.lower()}
+        return hashlib.sha256(json.dumps([trust, named], sort_keys=True).encode()).hexdigest()[:24]
 
     # Principals
 

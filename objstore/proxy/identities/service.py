@@ -99,11 +99,14 @@ class StoredIdentities:
         found = _credentials(directory, key_id)
         if found is None:
             return None
-        principal, secret = found
+        principal, secret, trust = found
         session_key = _derived(self._sessions_key, f"{key_id}\0{secret}")
         owner, user, identify = directory.owner, principal.names[1], partial(_identify, principal)
-        cached.keys[key_id] = AccessKey(key_id, secret, directory.account, owner, user, identify, lambda: session_key)
-        return cached.keys[key_id]
+        key = AccessKey(
+            key_id, secret, directory.account, owner, user, identify, lambda: session_key, trust_digest=trust
+        )
+        cached.keys[key_id] = key
+        return key
 
     # External users
 
@@ -176,14 +179,14 @@ def _derived(secret: bytes, purpose: str) -> bytes:
     return hmac.digest(secret, f"objstore iam {purpose}".encode(), "sha256")
 
 
-def _credentials(directory: IamDirectory, key_id: str) -> tuple[IamPrincipal, str] | None:
-    """Returns the principal and the secret for the ID of an active key or of a role."""
+def _credentials(directory: IamDirectory, key_id: str) -> tuple[IamPrincipal, str, str] | None:
+    """Returns the principal, the secret and the trust digest for the ID of an active key or of a role."""
     for user in directory.users.values():
         key = user.keys.get(key_id)
         if key is not None:
-            return (directory.user_principal(user), key.secret) if key.is_active else None
+            return (directory.user_principal(user), key.secret, "") if key.is_active else None
     role = next((each for each in directory.roles.values() if each.id == key_id), None)
-    return None if role is None else (directory.role_principal(role), role.secret)
+    return None if role is None else (directory.role_principal(role), role.secret, directory.trust_digest(role))
 
 
 def _external_principal(cached: CachedDirectory, user: ExternalUser) -> IamPrincipal | None:

@@ -3,8 +3,8 @@
     token        <id of the access key, in base64url>.<Fernet of a deflated JSON document>
     document     {"from": 1790000000, "until": 1790003600, "name": "", "policy": ""}
 
-The session of a role names the role's ID in place of an access key's. Its document also has "values" and "parent"
-(CredentialSession). For the Swift API, such a session is the token STS_<secret>.<token>.
+The session of a role names the role's ID in place of an access key's. Its document also has "values", "parent" and
+"trust" (CredentialSession). For the Swift API, such a session is the token STS_<secret>.<token>.
 
 The token is encrypted with a key that the auth filter derives from the cluster's secrets and the parent access key
 (authz/access_keys.py). Every proxy can therefore read it, and revoking or changing the parent key invalidates its
@@ -50,6 +50,7 @@ def issue(
     *,
     values: Mapping[str, Sequence[str]] | None = None,
     parent: tuple[str, str] | None = None,
+    trust_digest: str = "",
 ) -> TemporaryKey:
     """Issues temporary credentials for `key`, which must have a session_key.
 
@@ -57,7 +58,7 @@ def issue(
     """
     assert key.session_key is not None
     sealing_key = key.session_key()
-    of_role = {"values": values, "parent": parent} if values else {}
+    of_role = {"values": values, "parent": parent, "trust": trust_digest} if values else {}
     content = json.dumps({"from": began_s, "until": until_s, "name": name, "policy": policy, **of_role})
     sealed = _fernet(sealing_key).encrypt(zlib.compress(content.encode(), 9)).decode().rstrip("=")
     base_id = base64.urlsafe_b64encode(key.id.encode("utf-8", "surrogateescape")).decode().rstrip("=")
@@ -89,6 +90,8 @@ def open_session_token(key: AccessKey, token: str) -> AccessKey | None:
         found = _read(token, key.session_key())
     except (InvalidToken, ValueError):
         return None
+    if found.session.trust_digest not in ("", key.trust_digest):
+        return None
 
     def identify(environ: Environ) -> None:
         key.identify(environ)
@@ -107,9 +110,9 @@ def _read(token: str, sealing_key: bytes) -> TemporaryKey:
         base64.b32encode(hmac.digest(sealing_key, f"{purpose}\0{token}".encode(), "sha256")[:size]).decode()
         for purpose, size in (("id", _ID_BYTES), ("secret", _SECRET_BYTES))
     )
-    parent = content.get("parent")
+    parent, values, trust = content.get("parent"), content.get("values", {}), content.get("trust", "")
     session = CredentialSession(
-        content["from"], content["until"], content["name"], policy, content.get("values", {}), parent and tuple(parent)
+        content["from"], content["until"], content["name"], policy, values, parent and tuple(parent), trust
     )
     return TemporaryKey(_ID_PREFIX + id_.rstrip("=")[:17], secret.lower(), token, session)
 

@@ -31,12 +31,17 @@ _CLAIM_CHARACTERS_MAX = 255
 
 @dataclass(frozen=True, slots=True)
 class SessionRequest:
-    """What a client asks of a session. policy is '' or a valid session policy."""
+    """What a client asks of a session.
+
+    policy: '' or a valid session policy.
+    ends_with_trust: Whether the session ends when the role's trust policy, or a provider that it names, changes.
+    """
 
     name: str
     policy: str
     now_s: int
     lifetime_s: int
+    ends_with_trust: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,4 +149,7 @@ def _issue(
         raise not_assumable("The caller", found.arn)
     values = {**values, "aws:userid": (f"{role.id}:{asked.name}",)}
     until_s = asked.now_s + asked.lifetime_s
-    return key, sessions.issue(key, asked.now_s, until_s, asked.name, asked.policy, values=values, parent=parent)
+    trust = found.directory.trust_digest(role) if asked.ends_with_trust else ""
+    return key, sessions.issue(
+        key, asked.now_s, until_s, asked.name, asked.policy, values=values, parent=parent, trust_digest=trust
+    )

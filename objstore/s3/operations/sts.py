@@ -7,6 +7,9 @@ each user has an implicit role, which has the user's name and permissions. A ses
 kind. Parameters that would have no effect here are refused. Temporary credentials cannot be used to request new ones,
 because they could then be extended forever.
 
+The console's login uses two extensions of AssumeRoleWithWebIdentity: the parameter EndsWithTrust, and the field
+StorageAccount of the result.
+
 Source: docs.aws.amazon.com/STS/latest/APIReference/
 """
 
@@ -54,7 +57,7 @@ _UNNAMED_SESSION = "session"
 _OF_ROLES = ("DurationSeconds", "Policy", "RoleArn", "RoleSessionName")
 _PARAMETERS: Mapping[str, Collection[str]] = {
     "AssumeRole": (*_OF_ROLES, "ExternalId"),
-    _WEB_IDENTITY: (*_OF_ROLES, "WebIdentityToken"),
+    _WEB_IDENTITY: (*_OF_ROLES, "WebIdentityToken", "EndsWithTrust"),
     "GetCallerIdentity": (),
     "GetSessionToken": ("DurationSeconds",),
 }
@@ -162,7 +165,7 @@ def _assume_role_with_web_identity(
         raise QueryRefused(error.code, str(error)) from None
     key, temporary, audience = role_sessions.assume_with_web_identity(environ, identity, arn, asked)
     fields: Fields = [("SubjectFromWebIdentityToken", identity.claims["sub"]), ("Audience", audience)]
-    return [*_role_session(key, temporary), *fields, ("Provider", identity.issuer)]
+    return [*_role_session(key, temporary), *fields, ("Provider", identity.issuer), ("StorageAccount", key.account)]
 
 
 def _session_request(parameters: QueryParameters, now_s: int, default_name: str) -> SessionRequest:
@@ -178,7 +181,7 @@ def _session_request(parameters: QueryParameters, now_s: int, default_name: str)
             read_session_policy(policy)
         except BadRequest as error:
             raise QueryRefused("MalformedPolicyDocument", error.reason) from None
-    return SessionRequest(name, policy or "", now_s, lifetime_s)
+    return SessionRequest(name, policy or "", now_s, lifetime_s, parameters.boolean("EndsWithTrust"))
 
 
 def _role_session(role_key: AccessKey, temporary: sessions.TemporaryKey) -> Fields:
