@@ -3,6 +3,7 @@
     GET  /                     the pages and their files (page_files.py)
     GET  /api/v1/storage       the address of the Swift API
     POST /api/v1/logins        a Keystone token
+    POST /api/v1/openid-…      the two steps of a login with OpenID Connect (openid/login.py)
     POST /api/v1/links         the signature of a temporary URL
     …    /auth/v1.0, /v1/…     the Swift API, forwarded to the local proxy (forwarding.py)
     …    /api/v1/…             the cluster, its users and keys, for cluster administrators (callers.py)
@@ -35,6 +36,8 @@ from objstore.console.callers import ConsoleAuthenticator
 from objstore.console.endpoint import Endpoint
 from objstore.console.forwarding import ProxyForwarder
 from objstore.console.keystone_login import KeystoneLogin
+from objstore.console.openid.login import OpenIdLogin
+from objstore.console.openid.setup import configured_login
 from objstore.console.page_files import PageFiles
 from objstore.console.settings import ConsoleSettings
 from objstore.core.errors import DomainError
@@ -66,12 +69,14 @@ class ConsoleApp:
         keystone: KeystoneLogin | None,
         directory: ClusterDirectory | None,
         forwarder: ProxyForwarder | None = None,
+        openid: OpenIdLogin | None = None,
     ) -> None:
         """Stores the dependencies.
 
         keystone: None if the proxy does not use Keystone.
         directory: The cluster that administrators see, or None to disable administration.
         forwarder: None if the pages send their requests directly to the proxy.
+        openid: None if single sign-on is not configured.
         """
         self._pages = pages
         self._endpoint = endpoint
@@ -79,6 +84,7 @@ class ConsoleApp:
         self._keystone = keystone
         self._directory = directory
         self._forwarder = forwarder
+        self._openid = openid
         self._threads = ThreadPool(_THREADS)
         self._pace = MoveRateEstimator(monotonic)
 
@@ -120,7 +126,8 @@ class ConsoleApp:
         return self._endpoint.url_for_host(request.headers.get("Host", ""))
 
     def storage(self, request: management.Request) -> management.Response:
-        logins = [*(["key"] if self._callers.have_keys else []), *(["keystone"] if self._keystone is not None else [])]
+        methods = {"key": self._callers.have_keys, "keystone": self._keystone, "openid": self._openid}
+        logins = [name for name, method in methods.items() if method]
         found = {"endpoint": self._storage_url(request), "version": __version__, "logins": logins}
         if self._forwarder is None:
             return _json(found)
@@ -130,6 +137,17 @@ class ConsoleApp:
         if self._keystone is None:
             return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
         return _json(self._keystone.log_in(Fields.parse(read_body(request, _BODY_MAX), "body")))
+
+    def begin_openid_login(self, request: management.Request) -> management.Response:
+        return _json(self._openid_login().begin(Fields.parse(read_body(request, _BODY_MAX), "body")))
+
+    def finish_openid_login(self, request: management.Request) -> management.Response:
+        return _json(self._openid_login().finish(Fields.parse(read_body(request, _BODY_MAX), "body"), request.environ))
+
+    def _openid_login(self) -> OpenIdLogin:
+        if self._openid is None:
+            raise ConsoleRefused(HTTPStatus.NOT_FOUND, "Single sign-on is disabled; openid_client_id is not set.")
+        return self._openid
 
     def link(self, request: management.Request) -> management.Response:
         """Signs a temporary URL. Browsers offer HMAC only to pages that are served over HTTPS or from localhost."""
@@ -163,6 +181,8 @@ class ConsoleApp:
 ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, management.Request], management.Response]] = {
     ("GET", "/api/v1/storage"): ConsoleApp.storage,
     ("POST", "/api/v1/logins"): ConsoleApp.log_in,
+    ("POST", "/api/v1/openid-requests"): ConsoleApp.begin_openid_login,
+    ("POST", "/api/v1/openid-logins"): ConsoleApp.finish_openid_login,
     ("POST", "/api/v1/links"): ConsoleApp.link,
 }
 ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
@@ -235,7 +255,8 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     directory = ClusterDirectory(Path(settings.cluster_directory).resolve()) if settings.cluster_directory else None
     forwarder = None if settings.storage_endpoint else ProxyForwarder.to_proxy(proxy)
     callers, keystone = ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini)
-    return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder)
+    openid = configured_login(settings, proxy)
+    return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder, openid)
 
 
 def _proxy_conf(settings: ConsoleSettings, global_conf: Mapping[str, str]) -> Path:

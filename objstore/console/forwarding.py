@@ -22,6 +22,8 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse
 from objstore.runtime.net.listen import format_address
 
+VIA = ("Via", "1.1 objstore-console")
+"""This header keeps the proxy from taking a request for that of a local operator."""
 _LOGIN_PATH, _STORAGE_PREFIX = "/auth/v1.0", "/v1/"
 _BLOCK_BYTES = 256 * 1024
 _TIMEOUT_S = 600.0
@@ -59,11 +61,7 @@ class ProxyForwarder:
         channel = channel_to(proxy.address)
         if channel is None:
             return None
-        ip, port = proxy.address
-        has_tls = bool(proxy.settings.cert_file)
-        url = f"{'https' if has_tls else 'http'}://{format_address((_LOOPBACK.get(ip, ip), port))}"
-        # The connection stays on this machine, and the certificate need not name the address.
-        trust = ServiceTrust(is_insecure=True) if has_tls else None
+        url, trust = local_proxy(proxy)
         return cls(url, channel, ServiceClient(trust=trust, timeout_s=_TIMEOUT_S))
 
     @staticmethod
@@ -78,8 +76,7 @@ class ProxyForwarder:
         query = quote(environ.get("QUERY_STRING", ""), safe="%&=+/:,;@", encoding="latin-1")
         length = int(environ.get("CONTENT_LENGTH") or 0)
         body = iter(lambda: environ["wsgi.input"].read(_BLOCK_BYTES), b"") if length else b""
-        # Via keeps the proxy from taking the request for that of a local operator.
-        headers = [*_request_headers(environ), ("Via", "1.1 objstore-console"), self._channel.header_for(environ)]
+        headers = [*_request_headers(environ), VIA, self._channel.header_for(environ)]
         try:
             response = self._client.open(environ["REQUEST_METHOD"], f"{self._url}{path}?{query}", headers, body, length)
         except ServiceError as error:
@@ -87,6 +84,15 @@ class ProxyForwarder:
             raise ConsoleRefused(HTTPStatus.SERVICE_UNAVAILABLE, "The proxy is not responding. Try again.") from None
         start_response(f"{response.status} {response.reason}", response_headers(response.headers))
         return _ForwardedBody(response)
+
+
+def local_proxy(proxy: ServerFile) -> tuple[str, ServiceTrust | None]:
+    """Returns the URL of a proxy on this machine, without a path, and the TLS settings for it."""
+    ip, port = proxy.address
+    has_tls = bool(proxy.settings.cert_file)
+    url = f"{'https' if has_tls else 'http'}://{format_address((_LOOPBACK.get(ip, ip), port))}"
+    # The connection stays on this machine, and the certificate need not name the address.
+    return url, ServiceTrust(is_insecure=True) if has_tls else None
 
 
 class _ForwardedBody:

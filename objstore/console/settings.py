@@ -2,10 +2,29 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
-from objstore.config.settings import Settings, setting, text
+from objstore.config.settings import Settings, SettingType, is_quoted, number, setting, text
 from objstore.console.endpoint import url
+
+_ROLE_ARN = re.compile(r"arn:aws:iam::[\w+=.@-]+:role(/[\w+=.@-]+)+")
+
+
+def _words(value: str) -> tuple[str, ...]:
+    return tuple(value.replace(",", " ").split())
+
+
+def _roles(value: str) -> tuple[str, ...]:
+    if not all(map(_ROLE_ARN.fullmatch, _words(value))):
+        raise ValueError("")
+    return _words(value)
+
+
+def _unquoted(value: str) -> str:
+    if is_quoted(value) or not value.isprintable():
+        raise ValueError("")
+    return value
 
 
 @dataclass(frozen=True)
@@ -26,4 +45,30 @@ class ConsoleSettings(Settings):
         url,
         "The proxy's address as browsers reach it, such as https://storage.example.com. If empty, it is the page's "
         "own host with the port from proxy_conf.",
+    )
+    openid_client_id: str = setting(
+        "",
+        SettingType(_unquoted, "one line of text"),
+        "The console's client ID at an OpenID Connect provider. If it is set, users can log in with single sign-on.",
+    )
+    openid_roles: tuple[str, ...] = setting(
+        "",
+        SettingType(_roles, "ARNs such as arn:aws:iam::ACCOUNT:role/NAME, separated by commas"),
+        "The roles for single sign-on. A user gets a session of the first role whose trust policy allows the user.",
+    )
+    openid_client_secret_file: str = setting(
+        "", text, "A file with the client secret. If empty, the console is a public client."
+    )
+    openid_issuer: str = setting(
+        "", text, "The issuer for single sign-on. It is required if the proxy's openid_issuers has more than one."
+    )
+    openid_scopes: tuple[str, ...] = setting(
+        "profile, email",
+        SettingType(lambda value: _words(_unquoted(value)), "names separated by commas"),
+        "The scopes that the console requests besides openid. Some providers need groups for the claim of that name.",
+    )
+    openid_session_seconds: int = setting(
+        "3600",
+        number(900, 43200),
+        "The duration of a session from single sign-on. It must not exceed the MaxSessionDuration of the roles.",
     )

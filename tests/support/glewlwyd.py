@@ -1,6 +1,6 @@
 """Glewlwyd, a small OpenID Connect provider from Debian, on loopback with a database of its own.
 
-It has the user `admin` with the password `password`, as its schema creates them, and the public client `app`. The
+It has the user `admin` with the password `password`, as its schema creates them, and the client `app`. The
 package is unpacked instead of installed, because its installation sets up a database and starts a service.
 """
 
@@ -28,6 +28,8 @@ port = {port}
 bind_address = "127.0.0.1"
 external_url = "http://127.0.0.1:{port}"
 login_url = "login.html"
+static_files_path = "{pages}/"
+static_files_mime_types = ({{ extension = ".html"; mime_type = "text/html"; compress = 0; }});
 api_prefix = "api"
 log_mode = "console"
 log_level = "INFO"
@@ -45,13 +47,27 @@ database = {{ type = "sqlite3"; path = "{database}"; }};
 """
 
 
-class Glewlwyd:
-    """url: The issuer. redirect: The client's redirect URI, which is never requested here."""
+_LOGIN_PAGE = """\
+<!doctype html><title>Glewlwyd</title><form><label>Password<input></label><button>Continue</button></form><script>
+document.forms[0].onsubmit = async (event) => {
+    event.preventDefault();
+    const body = JSON.stringify({ username: "admin", password: event.target[0].value });
+    await fetch("/api/auth/", { method: "POST", body, headers: { "Content-Type": "application/json" } });
+    location = new URLSearchParams(location.search).get("callback_url") + "&g_continue";
+};
+</script>
+"""
+"""Replaces the provider's own web application, which is another package. It uses the same API."""
 
-    def __init__(self, port, redirect):
+
+class Glewlwyd:
+    """url: The issuer. redirect: The client's redirect URI. secret: The client's, or '' for a public client."""
+
+    def __init__(self, port, redirect, secret=""):
         self.url = f"http://127.0.0.1:{port}/api/oidc"
         self._port = port
         self._redirect = redirect
+        self._secret = secret
         self._cookie = ""
 
     def set_up(self):
@@ -69,6 +85,9 @@ class Glewlwyd:
         plugin = {"module": "oidc", "name": "oidc", "display_name": "OpenID Connect", "parameters": parameters}
         self._send("POST", "/mod/plugin/", plugin)
         client = {"client_id": CLIENT, "name": CLIENT, "confidential": False, "enabled": True, "scope": []}
+        if self._secret:
+            client |= {"confidential": True, "password": self._secret}
+            client["token_endpoint_auth_method"] = ["client_secret_basic"]
         self._send("POST", "/client/", client | {"redirect_uri": [self._redirect], "authorization_type": ["code"]})
         self._send("PUT", "/user/admin", {"scope": ["g_admin", "g_profile", "openid"], "enabled": True})
         self._send("PUT", f"/auth/grant/{CLIENT}", {"scope": "openid"})
@@ -107,14 +126,17 @@ def _unpack(folder):
 
 
 @contextmanager
-def running_glewlwyd(folder, redirect="http://127.0.0.1/callback"):
+def running_glewlwyd(folder, redirect="http://127.0.0.1/callback", secret=""):
     """Yields a Glewlwyd. Raises ToolsMissing if the package cannot be installed."""
     root = installed("glewlwyd", b"1", _unpack)
     with closing(sqlite3.connect(folder / "glewlwyd.db")) as database:
         database.executescript((root / _SCHEMA).read_text())
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
-    (folder / "glewlwyd.conf").write_text(_CONFIGURATION.format(root=root, port=port, database=folder / "glewlwyd.db"))
+    (folder / "pages").mkdir()
+    (folder / "pages/login.html").write_text(_LOGIN_PAGE)
+    places = {"root": root, "port": port, "database": folder / "glewlwyd.db", "pages": folder / "pages"}
+    (folder / "glewlwyd.conf").write_text(_CONFIGURATION.format(**places))
 
     def is_listening():
         assert process.poll() is None, (folder / "glewlwyd.log").read_text()
@@ -126,7 +148,7 @@ def running_glewlwyd(folder, redirect="http://127.0.0.1/callback"):
         with subprocess.Popen(command, stdout=log, stderr=log) as process:
             try:
                 until(is_listening, "Glewlwyd listens")
-                provider = Glewlwyd(port, redirect)
+                provider = Glewlwyd(port, redirect, secret)
                 provider.set_up()
                 yield provider
             finally:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import itertools
 import json
+import secrets
 import threading
 import time
 from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import urlencode
+from urllib.parse import parse_qsl, unquote_plus, urlencode, urlsplit
 from xml.etree.ElementTree import fromstring
 
 import jwt
@@ -114,20 +117,38 @@ class Iam:
 
 
 class MockIssuer:
-    """Serves a discovery document and a key set, and signs tokens. `requests` has the paths that it has served."""
+    """Serves a discovery document and a key set, and signs tokens. `requests` has the paths that it has served.
+
+    It also runs the authorization code flow with PKCE, in which every login succeeds at once.
+    claims: The further claims of the next logins. response: Replaces parameters of the redirection to the client.
+    secret: The client's secret, or None for a public client.
+    """
 
     def __init__(self):
         self.keys = {"first": ec.generate_private_key(ec.SECP256R1())}
         self.requests = []
         self.discovery = {}
         self.is_down = False
+        self.claims, self.response, self.secret = {}, {}, None
+        self._logins = {}
         issuer = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):
                 issuer.requests.append(self.path)
-                body = json.dumps(issuer._document(self.path)).encode()
-                self.send_response(503 if issuer.is_down else 200)
+                if urlsplit(self.path).path.endswith("/authorize"):
+                    return self.respond(302, {}, Location=issuer.authorize(self.path))
+                self.respond(200, issuer._document(self.path))
+
+            def do_POST(self):
+                fields = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+                self.respond(*issuer._redeem(fields, self.headers.get("Authorization")))
+
+            def respond(self, status, content, **headers):
+                body = json.dumps(content).encode()
+                self.send_response(503 if issuer.is_down else status)
+                for name, value in headers.items():
+                    self.send_header(name, value)
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)
@@ -151,7 +172,27 @@ class MockIssuer:
         if path.endswith("/keys"):
             public = jwt.algorithms.ECAlgorithm.to_jwk
             return {"keys": [public(key.public_key(), as_dict=True) | {"kid": kid} for kid, key in self.keys.items()]}
-        return {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **self.discovery}
+        endpoints = {"authorization_endpoint": f"{self.url}/authorize", "token_endpoint": f"{self.url}/token"}
+        return {"issuer": self.url, "jwks_uri": f"{self.url}/keys", **endpoints, **self.discovery}
+
+    def authorize(self, url):
+        """Logs the user in, and returns the URL to which the browser is redirected."""
+        request, code = dict(parse_qsl(urlsplit(url).query)), f"code-{secrets.token_hex(8)}"
+        self._logins[code] = request
+        return f"{request['redirect_uri']}?{urlencode({'code': code, 'state': request['state'], **self.response})}"
+
+    def _redeem(self, fields, authorization):
+        secret = fields.get("client_secret")
+        if authorization:
+            secret = unquote_plus(base64.b64decode(authorization.split()[1]).decode().partition(":")[2])
+        if secret != self.secret:
+            return 401, {"error": "invalid_client"}
+        request = self._logins.pop(fields["code"], {})
+        digest = base64.urlsafe_b64encode(hashlib.sha256(fields["code_verifier"].encode()).digest())
+        sent = {"code_challenge": digest.decode().rstrip("="), "redirect_uri": fields["redirect_uri"]}
+        if not sent.items() <= request.items():
+            return 400, {"error": "invalid_grant", "error_description": f"{fields['code']} is invalid"}
+        return 200, {"id_token": self.token(**{"nonce": request["nonce"], **self.claims})}
 
     def token(self, key=None, algorithm="ES256", header=(), **claims):
         """Returns an ID token. A claim that is None is left out."""

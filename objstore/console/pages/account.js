@@ -48,7 +48,7 @@ export function forgetSession() {
 }
 
 /**
- * Returns the Swift API's address and the login methods ("key", "keystone"). Throws RequestError.
+ * Returns the Swift API's address and the login methods ("key", "keystone", "openid"). Throws RequestError.
  *
  * @returns {Promise<StorageInfo>}
  */
@@ -85,7 +85,7 @@ export async function logInAtKeystone(who) {
 }
 
 /** Returns the origin to which the pages send their Swift API requests. @param {StorageInfo} info */
-function originOf({ endpoint, forwards }) {
+export function originOf({ endpoint, forwards }) {
     return forwards ? location.origin : endpoint;
 }
 
@@ -96,7 +96,7 @@ function originOf({ endpoint, forwards }) {
  * @param {StorageInfo} info
  * @returns {Session}
  */
-function startSession(user, token, storageUrl, info) {
+export function startSession(user, token, storageUrl, info) {
     const endpoint = !info.forwards ? new URL(storageUrl).origin : info.is_port_mapped ? "" : info.endpoint;
     const session = { user, token, storageUrl, endpoint };
     sessionStorage.setItem(SESSION, JSON.stringify(session));
@@ -128,6 +128,11 @@ export class Account {
     /** The name without the reseller prefix, as in user names. */
     get shortName() {
         return this.name.replace(/^[^_]*_(?=.)/, "");
+    }
+
+    /** Returns false, and ends the session in the page, if the proxy no longer accepts the token. */
+    checkSession() {
+        return this.ask("HEAD", "").then(() => true, (/** @type {RequestError} */ error) => error.status !== 401);
     }
 
     /** Returns another account, accessed as the same user. @param {string} name */

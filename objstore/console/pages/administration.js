@@ -9,11 +9,11 @@ export class Administration {
     /**
      * @param {import("./account.js").Session} session
      * @param {(report: import("./cluster.js").ClusterReport) => void} seen called with each new status report
-     * @param {() => void} expired called when the token is no longer valid
+     * @param {() => Promise<boolean>} checkSession as Account.checkSession()
      */
-    constructor(session, seen, expired) {
+    constructor(session, seen, checkSession) {
         this.seen = seen;
-        this.expired = expired;
+        this.checkSession = checkSession;
         this.session = session;
         /** @type {import("./cluster.js").ClusterReport | null} The most recent status report. */
         this.report = null;
@@ -42,8 +42,9 @@ export class Administration {
         try {
             return await (await fetchOk(`/api/v1/${path}`, { method, headers, body: body && JSON.stringify(body) })).json();
         } catch (error) {
-            if (error instanceof RequestError && error.status === 401) {
-                this.expired();
+            // The console cannot verify the tokens of IAM users and roles, which are never administrators.
+            if (error instanceof RequestError && error.status === 401 && (await this.checkSession())) {
+                throw new RequestError("Only a cluster administrator may access the cluster.", 403);
             }
             throw error;
         }

@@ -1,7 +1,8 @@
-// The login form, for an S3 access key, a user of the cluster or, where Keystone is used, a Keystone password.
+// The login form, for an S3 access key, a user of the cluster and, where they are configured, Keystone and single sign-on.
 
 import { logIn, logInAtKeystone, storage } from "./account.js";
 import { element, icon } from "./dom.js";
+import { leaveForProvider } from "./single_sign_on.js";
 
 /**
  * @param {(session: import("./account.js").Session) => void} entered
@@ -15,6 +16,7 @@ export function loginView(entered, notice) {
     const domain = element("input", { name: "domain", autocomplete: "on", ...plain, placeholder: "default" });
     const ofKeystone = element("div", { class: "fields", hidden: true }, element("label", {}, "Project", project), element("label", {}, "Domain", domain));
     const submit = element("button", { type: "submit", class: "main" }, "Log in");
+    const signOn = element("button", { type: "button", hidden: true, click: leave }, "Log in with single sign-on");
     const message = element("p", { class: "wrong", role: "alert" }, notice);
     const form = element(
         "form",
@@ -25,7 +27,13 @@ export function loginView(entered, notice) {
         ofKeystone,
         message,
         submit,
+        signOn,
     );
+
+    function leave() {
+        message.textContent = "";
+        leaveForProvider().catch((error) => (message.textContent = error.message));
+    }
 
     /** @param {SubmitEvent} event */
     async function enter(event) {
@@ -46,6 +54,7 @@ export function loginView(entered, notice) {
     storage().then(
         ({ logins }) => {
             ofKeystone.hidden = !logins.includes("keystone");
+            signOn.hidden = !logins.includes("openid");
             project.required = !logins.includes("key");
             user.placeholder = project.required ? "" : user.placeholder;
         },

@@ -3,6 +3,7 @@
 
 import { savedSession } from "./account.js";
 import { loginView } from "./login.js";
+import { finishLogin, isBackFromProvider } from "./single_sign_on.js";
 
 /** @param {string} [notice] why the user has to log in again */
 function showLogin(notice = "") {
@@ -27,7 +28,10 @@ for (const kind of ["dragover", "drop"]) {
 }
 
 const session = savedSession();
-if (session) {
+if (isBackFromProvider()) {
+    // After a login, the Back button can lead here again. The session that exists then stays in use.
+    finishLogin().then(showAccount, (error) => (session ? showAccount(session) : showLogin(error.message)));
+} else if (session) {
     void showAccount(session);
 } else {
     showLogin();

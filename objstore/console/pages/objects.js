@@ -10,6 +10,7 @@ import { openObject } from "./object_dialog.js";
 import { removeBelow, removeObjects } from "./removal.js";
 import { orIfForbidden } from "./requests.js";
 import { RowList } from "./row_list.js";
+import { orIfAbsent, s3Request } from "./s3.js";
 import { Selection, keyOf } from "./selection.js";
 import { openSettings } from "./settings/table.js";
 import { countText, dateText, sizeText } from "./text.js";
@@ -79,6 +80,11 @@ export function objectsView(account, uploads, container, folder) {
         }
         ofBucket.hidden = !may.own;
         ofWriters.forEach((button) => (button.hidden = !may.write));
+        if (summary && !may.own && !folder) {
+            // IAM users and roles are never owners, but their policies may let them change the settings.
+            access.hidden = true;
+            s3Request(account, "GET", container, "policy").catch(orIfAbsent("NoSuchBucketPolicy")).then(() => (ofBucket.hidden = false), () => {});
+        }
     }
 
     function showSelection() {
@@ -214,10 +220,11 @@ export function objectsView(account, uploads, container, folder) {
         node.classList.toggle("target", may.write);
     }
 
+    const access = element("button", { type: "button", click: () => openAccess(account, container) }, "Access");
     const ofBucket = element(
         "div",
         { class: "buttons", hidden: true },
-        element("button", { type: "button", click: () => openAccess(account, container) }, "Access"),
+        access,
         element("button", { type: "button", click: () => openSettings(account, container, describe) }, "Settings"),
     );
     const newFolder = element("button", { type: "button", click: () => openNewFolder(account, container, folder) }, icon("add"), "New folder");

@@ -23,6 +23,7 @@ export class RowList {
      * @param {object} options
      * @param {string} options.label
      * @param {string} options.noun the singular name of an item, such as "object"
+     * @param {string} [options.nouns] its plural, if that is irregular
      * @param {(string | Node)[]} options.columns the column headings; "" for a column without one
      * @param {(row: T) => HTMLElement[]} options.cells returns a row's cells in column order
      * @param {(last: T | undefined) => Promise<T[]>} options.more returns the next page, which is empty at the end
@@ -199,7 +200,7 @@ export class RowList {
         } else if (this.#isComplete && this.#rows.length === 0) {
             this.notice.replaceChildren(this.options.empty());
         } else if (this.#isComplete || this.#rows.length > 0) {
-            const count = countText(this.#rows.length, this.options.noun) + (this.#isComplete ? "" : " so far");
+            const count = countText(this.#rows.length, this.options.noun, this.options.nouns) + (this.#isComplete ? "" : " so far");
             if (this.notice.textContent !== count) {
                 this.notice.replaceChildren(element("p", { class: "faint count" }, count));
                 announce(count);

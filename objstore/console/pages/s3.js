@@ -19,8 +19,6 @@ export class S3Error extends RequestError {
 /**
  * Sends the request, and returns the response as text and, if it is XML, as a document. Throws S3Error.
  *
- * This uses XMLHttpRequest, because the Content-Security-Policy forbids DOMParser.
- *
  * @param {import("./account.js").Account} account
  * @param {"GET" | "PUT" | "DELETE"} method
  * @param {string} bucket
@@ -30,10 +28,25 @@ export class S3Error extends RequestError {
  */
 export async function s3Request(account, method, bucket, subresource, { body, headers = {}, ...target } = {}) {
     const query = new URLSearchParams({ s3: subresource, method, ...target });
+    return xmlRequest(account, method === "GET" ? "GET" : "POST", `${account.urlOf(bucket)}?${query}`, body, headers);
+}
+
+/**
+ * Sends a request with the session's token to an API whose errors are AWS's. Throws S3Error.
+ *
+ * This uses XMLHttpRequest, because the Content-Security-Policy forbids DOMParser.
+ *
+ * @param {import("./account.js").Account} account
+ * @param {string} method
+ * @param {string} url
+ * @param {string} [body]
+ * @param {Record<string, string>} [headers]
+ */
+export async function xmlRequest(account, method, url, body, headers = {}) {
     const request = new XMLHttpRequest();
     await new Promise((resolve) => {
         request.addEventListener("loadend", resolve);
-        request.open(method === "GET" ? "GET" : "POST", `${account.urlOf(bucket)}?${query}`);
+        request.open(method, url);
         for (const [name, value] of Object.entries({ ...headers, "X-Auth-Token": account.session.token, "Cache-Control": "no-cache" })) {
             request.setRequestHeader(name, value);
         }
@@ -44,9 +57,8 @@ export async function s3Request(account, method, bucket, subresource, { body, he
     if (status >= 200 && status < 300) {
         return { text, xml };
     }
-    if (status === 403) {
-        // S3 reports an ended session as AccessDenied. This request ends the session in the page too.
-        await account.ask("HEAD", "").catch(() => {});
+    if (status === 401 || status === 403) {
+        await account.checkSession(); // S3 reports an ended session as AccessDenied.
     }
     const field = (/** @type {string} */ name) => xml?.querySelector(name)?.textContent ?? "";
     throw new S3Error(field("Message") || (status ? meaningOf(status) : "The connection was lost."), status, field("Code"));

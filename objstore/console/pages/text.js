@@ -62,12 +62,12 @@ export function durationText(seconds) {
 }
 
 /** Parses a date from a listing. @param {string} listed */
-export const dateOf = (listed) => new Date(`${listed.slice(0, 23)}Z`);
+export const dateOf = (listed) => new Date(`${listed.slice(0, 23).replace("Z", "")}Z`);
 
 /**
  * Formats a date in the browser's time zone. Returns "" for an invalid date.
  *
- * @param {string} listed a date from a listing, which is in UTC but has no zone suffix
+ * @param {string} listed a date from a listing, which is in UTC and need not have a zone suffix
  */
 export function dateText(listed) {
     const time = dateOf(listed);

@@ -3,6 +3,7 @@
 //   #/                                the buckets
 //   #/in/BUCKET/FOLDER/…              the objects of a bucket, with names percent-encoded
 //   #/of/ACCOUNT/BUCKET/FOLDER/…      the same in another account
+//   #/identities, #/identities/…      the account's IAM users, groups, roles and policies
 //   #/cluster, #/cluster/…            the cluster, for its administrators
 
 import { Account, forgetSession } from "./account.js";
@@ -12,6 +13,8 @@ import { clusterView, verdictMark } from "./cluster.js";
 import { openDialog } from "./dialogs.js";
 import { element, icon, nameOf } from "./dom.js";
 import { historyView } from "./history.js";
+import { Iam } from "./identities/iam.js";
+import { ADDRESS as IDENTITIES, identitiesView } from "./identities/view.js";
 import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
 import { RequestError } from "./requests.js";
@@ -43,11 +46,13 @@ export function showAccount(session, left) {
     const expired = () => leave("Your session has ended. Log in again.");
     const account = new Account(session, expired);
     const uploads = new Uploads((upload) => view?.uploaded?.(upload));
-    const administration = new Administration(session, showCluster, expired);
+    const administration = new Administration(session, showCluster, () => account.checkSession());
+    const iam = new Iam(account);
+    const isAtIdentities = () => location.hash.startsWith(IDENTITIES);
 
     function show() {
         const page = PAGES.find(({ href }) => href === location.hash);
-        view = page ? page.view(administration) : viewOf(location.hash, account, uploads);
+        view = page ? page.view(administration) : isAtIdentities() ? identitiesView(iam, location.hash) : viewOf(location.hash, account, uploads);
         document.title = `${view.title} – objstore`;
         main.replaceChildren(view.node);
         document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
@@ -55,7 +60,7 @@ export function showAccount(session, left) {
     }
 
     function markCurrent() {
-        const current = PAGES.find(({ href }) => href === location.hash)?.href ?? "#/";
+        const current = PAGES.find(({ href }) => href === location.hash)?.href ?? (isAtIdentities() ? IDENTITIES : "#/");
         links.querySelectorAll("a").forEach((link) => link.setAttribute("aria-current", link.hash === current ? "page" : "false"));
     }
 
@@ -89,7 +94,8 @@ export function showAccount(session, left) {
     }
 
     const health = element("p", { class: "group" });
-    const links = element("nav", { "aria-label": "Pages" }, element("a", { href: "#/" }, icon("bucket"), "Buckets"));
+    const identities = element("a", { href: IDENTITIES, hidden: true }, icon("key"), "Identities");
+    const links = element("nav", { "aria-label": "Pages" }, element("a", { href: "#/" }, icon("bucket"), "Buckets"), identities);
     const logOut = element("button", { type: "button", class: "quiet", click: () => leave() }, "Log out");
     const home = element("a", { href: "#/", class: "brand" }, icon("logo"), "objstore");
     const skip = element("a", { href: "#main", class: "skip", click: toMain }, "Skip to the content");
@@ -110,6 +116,7 @@ export function showAccount(session, left) {
     };
     // The links to the cluster pages appear only if the user is an administrator.
     administration.cluster().catch(() => {});
+    void iam.isAvailable().then((isAvailable) => (identities.hidden = !isAvailable));
     show();
 }
 

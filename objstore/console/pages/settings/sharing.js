@@ -2,6 +2,7 @@
 
 import { openDialog } from "../dialogs.js";
 import { element, nameOf } from "../dom.js";
+import { RequestError } from "../requests.js";
 import { openHeaderForm, storedHeaders } from "./header_form.js";
 
 /** @typedef {import("./table.js").Feature} Feature */
@@ -23,6 +24,10 @@ const entriesOf = (text) => text.split(/[\s,]+/).filter(Boolean);
  * @param {string} bucket
  */
 async function storedAcls(account, bucket) {
+    // The proxy omits the ACLs for other users, so they would appear to be empty.
+    if (!(await account.summary(bucket)).is_owner) {
+        throw new RequestError("Only the bucket's owners can see this setting.", 403);
+    }
     const known = await storedHeaders(account, bucket);
     const all = entriesOf(known("x-container-read"));
     const anonymous = all.filter((each) => PUBLIC_ENTRIES.includes(each));
