@@ -87,7 +87,7 @@ class OpenIdLogin:
     def finish(self, fields: Fields, environ: Environ) -> Mapping[str, str]:
         """Takes `origin`, `code` and `verifier`. Returns the `user`, the `role`, a `token` and the account's `path`."""
         verifier = fields.hexadecimal("verifier", _VERIFIER_BYTES)
-        form = {"code": fields.long_text("code", _CODE_MAX), "redirect_uri": _redirect_uri(fields)}
+        form = {"code": fields.text("code", _CODE_MAX), "redirect_uri": _redirect_uri(fields)}
         id_token = self._redeem({**form, "grant_type": "authorization_code", "code_verifier": verifier})
         claims = self._verified(id_token, _nonce(verifier)).claims
         user = next(str(claims[name]) for name in ("preferred_username", "email", "sub") if name in claims)
