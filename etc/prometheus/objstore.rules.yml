@@ -115,7 +115,7 @@ groups:
         annotations:
           summary: "Events for the target {{ $labels.target }} are not delivered"
           description: By default, writes that have events for this target are refused once its backlog is full.
-          page: doc/s3-events.md
+          page: doc/operations/health.md
       - alert: ObjstoreQuarantine
         expr: delta(objstore_quarantined_items[1d]) > 0
         labels: {severity: warning}

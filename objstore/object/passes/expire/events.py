@@ -36,13 +36,13 @@ class ExpiryEvents:
             return info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
         # An unconditional task is a deletion that a client has deferred, such as that of a large object's segments.
         name = rules.DELETE if task.is_unconditional else rules.EXPIRED
-        queues: EventService = environ[EVENTS]
         try:
             rule = rules.matching_rule(info.sysmeta, name, task.obj)
             if rule is None:
                 return True
             time, request = event_time(self._clock.now()), environ[keys.TRANSACTION_ID]
             event = ObjectEvent(name, task.account, task.container, task.obj, rule.id, task.at.internal, time)
+            queues: EventService = environ[EVENTS]
             entry = queues.new_entry(environ, rule.target, event._replace(request=request))
             if entry is not None:
                 queues.check_space(environ, rule.target)

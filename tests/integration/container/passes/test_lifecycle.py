@@ -43,7 +43,8 @@ def world(nodes):
 
 
 def object_requests(world):
-    return [seen for seen in world.nodes.seen if seen[0] == "object"]
+    """Leaves out the request with which a proxy opens its shared connection in the background."""
+    return [seen for seen in world.nodes.seen if seen[0] == "object" and seen[2:4] != ("TIMES", "/")]
 
 
 # What is removed
