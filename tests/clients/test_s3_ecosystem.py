@@ -48,6 +48,7 @@ def test_boto3_signs_headers_with_version_2_where_that_is_allowed(tmp_path):
         Command(tools.python_with("s3"), s3.environ(cluster)).output([str(HERE / "with_signature_v2.py"), "headers"])
 
 
+@pytest.mark.long
 def test_the_javascript_sdk(cluster, tmp_path):
     node, modules = tools.javascript_sdk()
     # Node.js looks for packages beside the script.
@@ -56,6 +57,7 @@ def test_the_javascript_sdk(cluster, tmp_path):
     Command(node, s3.environ(cluster)).output([str(script)])
 
 
+@pytest.mark.long
 def test_deltalake_writes_compacts_and_vacuums_a_table(cluster):
     assert cluster.request("PUT", "/by-deltalake")[0] == 201
     environ = s3.environ(cluster) | {"AWS_REGION": s3.REGION}
@@ -77,6 +79,7 @@ def s5cmd(cluster):
     return run
 
 
+@pytest.mark.long
 def test_s5cmd_copies_moves_and_removes(cluster, s5cmd, tree, tmp_path):
     wanted = material.hashes(tree)
     s5cmd("mb", "s3://by-s5cmd")
@@ -89,6 +92,7 @@ def test_s5cmd_copies_moves_and_removes(cluster, s5cmd, tree, tmp_path):
     s5cmd("rb", "s3://by-s5cmd")
 
 
+@pytest.mark.long
 def test_s5cmd_sync_deletes_only_what_the_source_lacks(cluster, s5cmd, tree, tmp_path):
     """s5cmd omits objects whose LastModified is later than the start of its listing, and deletes their local copies."""
     remote, back = f"s3://s5cmd-sync/{FOLDER}/", tmp_path / "back"

@@ -146,6 +146,7 @@ def test_curl_asks_what_another_origin_may(curl, cluster, name):
     assert " 401 " in curl(["-H", "Origin: http://b.example", *ask]).splitlines()[0]
 
 
+@pytest.mark.long
 def test_rclone_uploads_large_files_in_chunks(rclone, cluster, source, tmp_path, name):
     chunks = ["--swift-chunk-size", "1Mi"]
     rclone(["copyto", *chunks, str(source), f"here:{name}/dir/large"])

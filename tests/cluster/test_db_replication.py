@@ -106,6 +106,7 @@ def put(cluster, path, body=b"x"):
     assert cluster.request("PUT", path, body)[0] == 201
 
 
+@pytest.mark.long
 def test_a_container_server_that_was_away_lists_what_the_others_do(cluster):
     put(cluster, "/c", None)
     replicas = Replicas(cluster, "container", ACCOUNT, "c")

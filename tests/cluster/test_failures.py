@@ -223,6 +223,7 @@ def test_with_two_of_four_nodes_gone_writes_succeed_on_handoffs(whole):
     site.settle("handoffs", (before | during).keys())
 
 
+@pytest.mark.long
 def test_a_get_whose_server_dies_in_mid_body_resumes_with_the_same_bytes(whole):
     site = whole(3)
     site.must((201, 202), "PUT", "/resume")

@@ -347,6 +347,7 @@ def test_public_acls_that_are_ignored(main, nobody, made):
     assert nobody.get(path).status == 200
 
 
+@pytest.mark.long
 def test_creating_a_bucket_again_with_another_acl_is_refused(main, nobody, made, is_ours):
     if not is_ours:
         pytest.skip("the response depends on the endpoint's region")

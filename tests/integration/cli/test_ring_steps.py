@@ -60,6 +60,7 @@ def nodes(tmp_path):
         yield nodes
 
 
+@pytest.mark.long
 def test_the_next_step_follows_when_every_nodes_replicators_have_been_round(nodes):
     assert nodes.draining() > 0
     nodes.settle(1, 2)
