@@ -31,5 +31,6 @@ def installed(commit: str, checkout: Path) -> Path:
     environ = {"PIP_CONSTRAINT": str(packages)} if packages.exists() else {}
     # On the Python that runs this: a benchmark is to compare commits, not builds of Python.
     environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
+    subprocess.run([sys.executable, "-m", "venv", checkout / ".venv"], check=True)
     run("./bin/objstore", "--version", cwd=checkout, timeout_s=_INSTALL_S, environ=environ)
     return checkout / "bin" / "objstore"
