@@ -30,6 +30,7 @@ USERS: Mapping[str, tuple[str, str]] = {
 """Access key and secret; those of tests/replay have the same accounts."""
 EXCEPTIONS = Path(__file__).parent / "exceptions.toml"
 _PAGES_MAX = 100
+_BYPASS = {"x-amz-bypass-governance-retention": "true"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +134,10 @@ class Endpoint:
             answer = self.send(Request("DELETE", f"/{bucket}", auth=auth))
             if answer.status in (204, 404):
                 return
-            for target in self._contents(bucket, auth):
-                self.send(Request("DELETE", target, auth=auth))
+            deletions = [Request("DELETE", target, auth=auth) for target in self._contents(bucket, auth)]
+            refused = [each for each in deletions if self.send(each).status == 403]
+            if any(self.send(replace(each, headers=_BYPASS)).status == 403 for each in refused):
+                time.sleep(0.5)  # Some cases leave a version in compliance mode for ten seconds.
         raise TargetError(f"{bucket} cannot be removed: {answer.status} {answer.body[:200]!r}")
 
     def _contents(self, bucket: str, auth: Auth) -> list[str]:

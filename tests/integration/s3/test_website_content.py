@@ -19,4 +19,4 @@ def test_a_public_manifest_does_not_reveal_private_segments_on_a_website(nodes):
     assert site.swift(OWNER, "PUT", f"/{name}/page", manifest, "multipart-manifest=put").status == 201
     assert site.s3(OWNER, "PUT", f"/{name}/page?acl", x_amz_acl="public-read").status == 200
     page = site.get("/page", {"host": f"{name}.s3-website.localhost"})
-    assert page.status == 409 and b"not readable with your permissions" in page.body and b"secret" not in page.body
+    assert page.status == 409 and b"may not be read" in page.body and b"secret" not in page.body
