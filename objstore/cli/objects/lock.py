@@ -60,7 +60,7 @@ def _lock(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
     ends = {GOVERNANCE: arguments.governance, COMPLIANCE: arguments.compliance}
     retention = next((Retention(mode, until_ms) for mode, until_ms in ends.items() if until_ms), None)
     if retention is not None and retention.mode == COMPLIANCE and terminal.is_interactive and not arguments.yes:
-        if not terminal.confirm(printable(f"nobody will be able to delete {path} before {retention.until}; continue?")):
+        if not terminal.confirm(printable(f"{path} cannot be deleted by any user before {retention.until}; continue?")):
             raise CommandError("nothing was changed", code=FAILED)
     if retention is not None or arguments.clear:
         object_lock.write_retention(s3, path, version_id, retention, bypasses=arguments.bypass)
