@@ -157,6 +157,42 @@ class Writer(Protocol):
     ) -> None: ...
 
 
+class Batch(Protocol):
+    """Several small writes to one drive, which may share one sync. Engine.batch() opens it.
+
+    Each method behaves like the Engine method of its name, and sees the earlier writes of the batch. A write that
+    raises an error costs the others nothing.
+    """
+
+    def stat(self, address: ObjectAddress) -> StoredObject | Absent:
+        """Returns an object with its body closed. Raises the errors of Engine.open()."""
+
+    def store(
+        self,
+        address: ObjectAddress,
+        body: bytes | bytearray | memoryview,
+        crc: int,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        *,
+        order: WriteOrder = WriteOrder.BY_DATE,
+    ) -> None: ...
+
+    def post(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        content_type_timestamp: Timestamp | None,
+        *,
+        order: WriteOrder = WriteOrder.BY_DATE,
+    ) -> None: ...
+
+    def delete(
+        self, address: ObjectAddress, timestamp: Timestamp, *, order: WriteOrder = WriteOrder.BY_DATE
+    ) -> None: ...
+
+
 class StoredPartition(Protocol):
     """One partition on one drive, which need not exist. Objects are identified by the hashes of their names.
 
@@ -318,6 +354,13 @@ class Engine(Protocol):
         """Writes a tombstone, whether or not the object exists.
 
         This works even if the drive has reached its reserve.
+        """
+
+    def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
+        """Returns a context manager for writes to one drive and policy. One thread must run the whole block.
+
+        The writes are durable when the block has ended without an error, and none may be acknowledged before that. If
+        it ends with an error, any of them may be stored. Raises DeviceUnavailable or InsufficientStorage.
         """
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:

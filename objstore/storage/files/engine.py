@@ -6,6 +6,7 @@ import os
 import stat
 import uuid
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property, partial
 
 from objstore.core.errors import Corrupt, NameCollision, Promised
@@ -20,6 +21,7 @@ from objstore.storage.engine import (
     CONTENT_TYPE_TIMESTAMP,
     TIMESTAMP,
     Absent,
+    Batch,
     StoredObject,
     Writer,
     WriteSettings,
@@ -39,6 +41,7 @@ from objstore.storage.quarantine import move_to_quarantine
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules
 from objstore.storage.replicas import DamagedObject, NameMismatch, ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
+from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 
@@ -155,6 +158,9 @@ class DiskEngine:
         stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
         layout, admission = self._layout(address.device), WriteAdmission(timestamp, order, self._boot_time)
         self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
+
+    def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
+        return nullcontext(SeparateWrites(self))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         layout = self._layout(address.device)

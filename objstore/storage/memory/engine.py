@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from types import TracebackType
 from typing import Self
 
@@ -17,7 +18,7 @@ from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.engine import CONTENT_TYPE_TIMESTAMP, TIMESTAMP, Absent, StoredObject, Writer, data_headers
+from objstore.storage.engine import CONTENT_TYPE_TIMESTAMP, TIMESTAMP, Absent, Batch, StoredObject, Writer, data_headers
 from objstore.storage.memory.drive import MemoryDrive, PartitionContents, memory_drive
 from objstore.storage.memory.records import MemoryFile, MemoryObject
 from objstore.storage.memory.stored_partition import MemoryPartition
@@ -25,6 +26,7 @@ from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, reclaimable
 from objstore.storage.replicas import DamagedObject, ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, hash_parts, meta_name, tombstone_name
+from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 
 _NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
@@ -107,6 +109,9 @@ class MemoryEngine:
     ) -> None:
         file = MemoryFile({TIMESTAMP: timestamp.internal})
         self.put_file(address, tombstone_name(timestamp), file, WriteAdmission(timestamp, order, self._boot_time))
+
+    def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
+        return nullcontext(SeparateWrites(self))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
         drive, key = self.drive(address.device), _promise_key(address)

@@ -1,0 +1,22 @@
+"""The Batch of an engine whose writes cannot share a sync."""
+
+from __future__ import annotations
+
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import Absent, Engine, StoredObject
+
+
+class SeparateWrites:
+    """A Batch in which each write is durable as soon as it returns."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._open = engine.open
+        self.store = engine.store
+        self.post = engine.post
+        self.delete = engine.delete
+
+    def stat(self, address: ObjectAddress) -> StoredObject | Absent:
+        stored = self._open(address)
+        if not isinstance(stored, Absent):
+            stored.close()
+        return stored
