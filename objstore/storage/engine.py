@@ -21,6 +21,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
 from objstore.storage.address import ObjectAddress
 from objstore.storage.body import StoredBody
+from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
@@ -422,6 +423,9 @@ class Engine(Protocol):
 
         Raises DeviceUnavailable.
         """
+
+    def packed(self, device: str, policy_index: int) -> PackedObjects | None:
+        """Returns bulk access to a drive's packed objects, or None if the engine packs nothing. It does not block."""
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         """Returns the change token of each partition (core/change_tokens.py), whether or not it exists.

@@ -266,6 +266,9 @@ class DiskEngine:
             partial(self._directories.replicating, device, policy_index, partition),
         )
 
+    def packed(self, device: str, policy_index: int) -> None:
+        return None
+
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         return self._directories.stamps(device, policy_index, partitions, now_s)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from types import TracebackType
 from typing import Self
 
@@ -20,6 +21,7 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import CONTENT_TYPE_TIMESTAMP, TIMESTAMP, Absent, Batch, StoredObject, Writer, data_headers
 from objstore.storage.memory.drive import MemoryDrive, PartitionContents, memory_drive
+from objstore.storage.memory.packing import MemoryPacking
 from objstore.storage.memory.records import MemoryFile, MemoryObject
 from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
@@ -185,6 +187,9 @@ class MemoryEngine:
 
     def partition(self, device: str, policy_index: int, partition: str) -> MemoryPartition:
         return MemoryPartition(self.fs, self.drive(device), ObjectAddress(device, partition, policy_index, "", ""))
+
+    def packed(self, device: str, policy_index: int) -> MemoryPacking:
+        return MemoryPacking(partial(self.partition, device, policy_index), partial(self.hashes, device, policy_index))
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         drive = self.drive(device)

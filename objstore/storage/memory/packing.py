@@ -1,0 +1,40 @@
+"""The PackedObjects of the memory engine, in which every object with a small body counts as packed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from hashlib import blake2b
+
+from objstore.storage.memory.stored_partition import MemoryPartition
+from objstore.storage.packing import DIGEST_BYTES
+from objstore.storage.replicas import ObjectReplica
+
+_PACKED_BYTES_MAX = 1 << 16
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryPacking:
+    """One policy on one drive. Both functions take the name of a partition."""
+
+    partition: Callable[[str], MemoryPartition]
+    hashes: Callable[[str], Mapping[str, str]]
+
+    def digest(self, partition: str) -> bytes:
+        return blake2b(ascii(sorted(self.hashes(partition).items())).encode(), digest_size=DIGEST_BYTES).digest()
+
+    def inventory(self, partition: str) -> list[ObjectReplica]:
+        stored = self.partition(partition)
+        found = [each for suffix in stored.suffixes() for each in stored.inventory(suffix)]
+        return [each for each in found if self._is_packed(partition, each.hash_hex)]
+
+    def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+        return sorted(each for each in objects if self._is_packed(*each))
+
+    def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
+        return self.partition(partition).remove_confirmed("", confirmed, unsafe_since_ns)
+
+    def _is_packed(self, partition: str, hash_hex: str) -> bool:
+        stored = self.partition(partition)
+        (live,) = stored.live_sets([hash_hex])
+        return bool(live.names) and (stored.stored_size(hash_hex) or 0) <= _PACKED_BYTES_MAX

@@ -1,0 +1,35 @@
+"""An optional capability of an engine: bulk access to the small objects that it packs into shared files.
+
+Replication and audit use it to work on many partitions at once, at a cost that does not depend on the number of
+suffixes. An object counts as packed if its live data or tombstone is. Like the rest of the contract (engine.py), every
+call may block on the drive, and raises OSError or DeviceUnavailable if the drive fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from objstore.storage.replicas import ObjectReplica
+
+DIGEST_BYTES = 16
+
+
+class PackedObjects(Protocol):
+    """The packed objects of one policy on one drive. Engine.packed() returns it."""
+
+    def digest(self, partition: str) -> bytes:
+        """Returns DIGEST_BYTES bytes that summarize the whole partition, including the objects that are not packed.
+
+        Equal digests of two replicas imply equal suffix hashes. Replicas that store the same objects in the same forms
+        have equal digests. The replicator calls this for every partition that has changed, in every pass.
+        """
+
+    def inventory(self, partition: str) -> list[ObjectReplica]:
+        """Returns the packed objects of a partition, as StoredPartition.inventory() would, in any order."""
+
+    def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+        """Sorts pairs of a partition and a hash by their position on the drive, and omits those that are not packed."""
+
+    def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
+        """Works like StoredPartition.remove_confirmed(), for objects of any suffixes and forms, with one sync."""
