@@ -28,6 +28,9 @@ class PackedObjects(Protocol):
     def inventory(self, partition: str) -> list[ObjectReplica]:
         """Returns the packed objects of a partition, as StoredPartition.inventory() would, in any order."""
 
+    def is_all_packed(self, partition: str) -> bool:
+        """Returns whether inventory() covers the whole partition. False is always a safe result."""
+
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         """Sorts pairs of a partition and a hash by their position on the drive, and omits those that are not packed."""
 

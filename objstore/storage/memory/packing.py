@@ -28,6 +28,9 @@ class MemoryPacking:
         found = [each for suffix in stored.suffixes() for each in stored.inventory(suffix)]
         return [each for each in found if self._is_packed(partition, each.hash_hex)]
 
+    def is_all_packed(self, partition: str) -> bool:
+        return all(self._is_packed(partition, hash_hex) for hash_hex in self.partition(partition).scan()[0])
+
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         return sorted(each for each in objects if self._is_packed(*each))
 
