@@ -27,6 +27,7 @@ from objstore.object.handlers.put import PutHandler
 from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
+from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.times import RepairPushHandler, TimesHandler
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
@@ -112,10 +113,13 @@ def build(
         {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
         {
             "REPLICATE": ReplicateHandler(
-                replication, BackfillHandler(replication, _calls(settings), _sender(settings))
+                replication, BackfillHandler(replication, _calls(settings), _sender(settings, TIME_BUDGET_S))
             ),
             "SSYNC": SsyncHandler(
-                replication, slots, aborted.wrap_replicated(late.wrap_replicated(_writes(replication)))
+                replication,
+                slots,
+                aborted.wrap_replicated(late.wrap_replicated(_writes(replication))),
+                RecordReceiver(replication, late, aborted),
             ),
         },
         own_handlers={
@@ -124,7 +128,7 @@ def build(
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
             PROMISE: PromiseHandler(context, aborted),
-            SPREAD: RepairPushHandler(context, _sender(settings), aborted),
+            SPREAD: RepairPushHandler(context, _sender(settings, settings.container_update_timeout), aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
@@ -134,9 +138,8 @@ def build(
     return app
 
 
-def _sender(settings: ObjectServerSettings) -> SsyncSender:
-    """Returns an ssync client with the short timeout of a container update, because a client may be waiting for it."""
-    timeout_s = settings.container_update_timeout
+def _sender(settings: ObjectServerSettings, timeout_s: float) -> SsyncSender:
+    """Returns an ssync client. Its timeout must be short, because the caller of this server is waiting for it."""
     return SsyncSender(BackendCaller(ConnectionPool(), settings.conn_timeout, timeout_s), timeout_s, timeout_s)
 
 

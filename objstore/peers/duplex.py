@@ -6,7 +6,7 @@ methods raise PeerError if the peer fails, and every wait has the timeout given 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from urllib.parse import quote
 
 from objstore.http.client.api import LAST_CHUNK, BadResponse, PeerBroken, PeerConnection, chunk_head
@@ -20,9 +20,10 @@ _LINE_BYTES = 65536
 
 
 class DuplexRequest:
-    """One open duplex request. `sent` counts the body bytes sent so far."""
+    """One open duplex request. `sent` counts the body bytes sent so far, and `headers` are those of the response."""
 
-    def __init__(self, connection: PeerConnection, timeout_s: float) -> None:
+    def __init__(self, connection: PeerConnection, timeout_s: float, headers: Mapping[str, str] | None = None) -> None:
+        self.headers = headers or {}
         self._connection = connection
         self._timeout_s = timeout_s
         self._gathered: list[bytes] = []
@@ -109,7 +110,7 @@ def open_duplex(
     if head.status != HTTPStatus.OK:
         connection.close()
         return NodeFailure.of_status(node, head.status, method)
-    return DuplexRequest(connection, timeout_s)
+    return DuplexRequest(connection, timeout_s, head.headers)
 
 
 def node_target(node: ReplicaLocation, path: str) -> str:

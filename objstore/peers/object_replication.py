@@ -61,6 +61,8 @@ class ReplicateCalls:
         )  # fmt: skip
         if isinstance(response, NodeFailure):
             return response
+        if response.status == HTTPStatus.INSUFFICIENT_STORAGE:
+            return NodeFailure.of_status(node, response.status, "REPLICATE")
         return summaries.parse_response(partitions, response.headers, response.body)
 
     def catch_up(

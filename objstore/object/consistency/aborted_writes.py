@@ -52,6 +52,18 @@ class AbortedWrites:
         """Wraps the handlers of replicated writes, by method, so that they raise Promised for an aborted write."""
         return {method: self._accepting(handler) for method, handler in handlers.items()}
 
+    def receive(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        """Notes that a write is arriving by replication. Returns False if it is aborted and must not be stored."""
+        self._notes[key(address, timestamp, _RECEIVED)] += 1
+        if self._is_aborted(address, timestamp):
+            self.not_stored(address, timestamp)
+            return False
+        return True
+
+    def not_stored(self, address: ObjectAddress, timestamp: Timestamp) -> None:
+        """Takes back the note of receive()."""
+        self._notes[key(address, timestamp, _RECEIVED)] -= 1
+
     def giving(self, source: SsyncSource, address: ObjectAddress, device: int) -> SsyncSource:
         """Wraps the source of a session that pushes this object to the given drive."""
         return _AbortAwareSource(self, source, address, device)
@@ -65,16 +77,16 @@ class AbortedWrites:
     def _accepting(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:
             address, timestamp = self._context.locate(request)[1], request.timestamp()
-            received, is_accepted = key(address, timestamp, _RECEIVED), False
-            self._notes[received] += 1
+            if not self.receive(address, timestamp):
+                raise Promised(address.name, timestamp)
+            is_accepted = False
             try:
-                if self._is_aborted(address, timestamp):
-                    raise Promised(address.name, timestamp)
                 response = handler(request)
                 is_accepted = is_stored(request, response)
                 return response
             finally:
-                self._notes[received] -= not is_accepted
+                if not is_accepted:
+                    self.not_stored(address, timestamp)
 
         return handle
 

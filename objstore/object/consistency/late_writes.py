@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.names import BackendPath
+from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.errors import refused
@@ -25,6 +26,7 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.object.consistency.write_notes import WriteNotes, key
 from objstore.object.context import ObjectContext
 from objstore.object.updates.container_updates import MoreHeaders, RowUpdate, container_replicas
+from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire import update_targets
 from objstore.wire.consistency.promise import WriteOrder
@@ -55,6 +57,10 @@ class LateWrites:
         """
         handlers = {**handlers, "POST": self._remembering(handlers["POST"])}
         return {method: self._recalling(handler) for method, handler in handlers.items()}
+
+    def remember(self, address: ObjectAddress, timestamp: Timestamp, method: str, etag: str) -> None:
+        """Notes a replicated write that was stored without a handler, and that no later POST has changed."""
+        self._notes[key(address, timestamp, method, etag if method == "PUT" else "")] = 1
 
     def _remembering(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:

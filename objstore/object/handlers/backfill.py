@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 
 from objstore.core.errors import DomainError
@@ -12,6 +13,8 @@ from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.peers.failure import NodeFailure
 from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication.objects.bulk_push import push_packed
+from objstore.replication.objects.digest_exchange import compare, summarise
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, differing
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
@@ -19,10 +22,15 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.wire.consistency import backfill
+from objstore.wire.replication import summaries
 
 
 class BackfillHandler:
-    """The handler of backfill requests. It pushes only small differences, and leaves large ones to the replicator."""
+    """The handler of backfill requests.
+
+    It pushes packed objects in bulk. Of other objects it pushes only small differences, and leaves large ones to the
+    replicator.
+    """
 
     def __init__(
         self,
@@ -41,15 +49,55 @@ class BackfillHandler:
         target, partitions = backfill.parse_request(request.header, request.body.read(backfill.BYTES_MAX + 1))
         until_s = green.monotonic() + backfill.TIME_BUDGET_S
         check = partial(self._context.threads.check, device)
-        done = []
-        for partition in partitions:
-            node = self._context.placement.established_primary(policy_index, partition, target)
-            subject = SsyncPartition(policy_index, str(partition))
-            if node is not None and unless_stalled(partial(self._push_partition, node, device, subject), check):
-                done.append(partition)
+        nodes = {each: self._context.placement.established_primary(policy_index, each, target) for each in partitions}
+        node = next(filter(None, nodes.values()), None)
+        waiting = [each for each in partitions if nodes[each] is not None]
+        done: list[int] = []
+        for first in range(0, len(waiting), summaries.PARTITIONS_MAX):
+            assert node is not None
+            some = waiting[first : first + summaries.PARTITIONS_MAX]
+            done += unless_stalled(partial(self._push_group, node, device, policy_index, some, until_s), check)
             if green.monotonic() > until_s:
                 break
         return Response(HTTPStatus.OK, {"content-type": backfill.CONTENT_TYPE}, backfill.encode(done))
+
+    def _push_group(
+        self, node: ReplicaLocation, device: str, policy_index: int, partitions: Sequence[int], until_s: float
+    ) -> list[int]:
+        """Returns the partitions for which the replica now has everything that this drive has."""
+        try:
+            done = self._push_packed(node, device, policy_index, partitions, until_s)
+        except (DomainError, OSError) as error:
+            self._context.logger.warning("device=%s: backfill failed: %s", device, error)
+            return []
+        for partition in partitions:
+            if partition in done:
+                continue
+            if self._push_partition(node, device, SsyncPartition(policy_index, str(partition))):
+                done.add(partition)
+            if green.monotonic() > until_s:
+                break
+        return [each for each in partitions if each in done]
+
+    def _push_packed(
+        self, node: ReplicaLocation, device: str, policy_index: int, partitions: Sequence[int], until_s: float
+    ) -> set[int]:
+        """Returns the partitions whose digests match, and those that a bulk push has completed."""
+        context, engine = self._context, self._context.engines[policy_index]
+        if engine.packed(device, policy_index) is None:
+            return set()
+        found = compare(
+            lambda some: context.threads.read(device, summarise, engine, context.clock, device, policy_index, some),
+            dict.fromkeys(partitions, (node,)),
+            lambda peer, some: self._calls.summaries(peer, policy_index, some),
+        )
+        lacking = sorted(found.differing[node.id])
+        if found.failures or not lacking:
+            return set(found.matching)
+        subject = SsyncPartition(policy_index, str(lacking[0]))
+        source = DriveSource(engine, context.secrets, context.threads, device, subject)
+        pushed = push_packed(self._sender, node, lacking, source, lambda: green.monotonic() > until_s)
+        return set(found.matching) | pushed.complete
 
     def _push_partition(self, node: ReplicaLocation, device: str, subject: SsyncPartition) -> bool:
         """Pushes a partition to a replica, and returns whether that replica now has everything that this drive has."""

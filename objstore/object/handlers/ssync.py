@@ -1,13 +1,15 @@
 """The receiving side of SSYNC, which requests the offered objects that this drive lacks, and stores them.
 
-The objects go through the ordinary handlers, so they are verified, synced and committed like any upload.
+The objects go through the ordinary handlers, so they are verified, synced and committed like any upload. Small ones may
+arrive as records instead (ssync_records.py), and the session may then cover many partitions. It holds the replication
+lock of the first one only. The lock keeps a replica from confirming itself, and such a session confirms nothing.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from objstore.core.errors import (
@@ -19,11 +21,13 @@ from objstore.core.errors import (
     DomainError,
     Promised,
 )
+from objstore.core.http.headers import is_true
 from objstore.http.body import RequestBody
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, plain
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody, request_of
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import is_partition
@@ -31,12 +35,13 @@ from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import StoredPartition
 from objstore.storage.replicas import times_of
 from objstore.storage.resolve import LiveSet
-from objstore.wire.replication import ssync
+from objstore.wire.replication import records, ssync
 from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
 OFFERS_PER_BATCH = 500
 """The number of objects that are looked up in one call to a native thread."""
 OFFERS_MAX = 1 << 22
+_PARTITION_MAX = (1 << 32) - 1
 _ACCEPTABLE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
 """The statuses that do not count as failures.
 
@@ -53,6 +58,14 @@ class _Session:
     partition: str
     policy_index: int
     purpose: Purpose
+    has_records: bool = False
+
+    def is_switch(self, line: str) -> bool:
+        return self.has_records and line.startswith(records.PARTITION)
+
+    def switched(self, line: str) -> _Session:
+        """Returns the session for the partition that a :PARTITION: line names. Raises BadLine."""
+        return replace(self, partition=str(records.number_in(line, records.PARTITION, _PARTITION_MAX)))
 
 
 @dataclass(slots=True)
@@ -77,11 +90,13 @@ class SsyncHandler:
     """The handler of SSYNC.
 
     verbs: The handlers of PUT, POST and DELETE.
+    receiver: Stores records. Without one, the server does not offer them.
     """
 
     context: ObjectContext
     slots: ReplicationSlots
     verbs: Mapping[str, Handler]
+    receiver: RecordReceiver | None = None
     _sessions: int = field(default=0, init=False)
 
     def __call__(self, request: Request) -> Response:
@@ -91,8 +106,9 @@ class SsyncHandler:
         purpose = Purpose.of(request.header)
         if self._sessions >= self.context.settings.replication_concurrency and not purpose.is_urgent:
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many concurrent SSYNC sessions")
-        session = _Session(path.device, path.partition, policy_index, purpose)
-        headers = {"content-type": HTML, TAKES_NO_COMMIT: "True"}
+        has_records = self.receiver is not None and is_true(request.header(records.HEADER)) and not any(purpose)
+        session = _Session(path.device, path.partition, policy_index, purpose, has_records)
+        headers = {"content-type": HTML, TAKES_NO_COMMIT: "True", **({records.HEADER: "yes"} if has_records else {})}
         return Response(HTTPStatus.OK, headers, self._stream(session, request.body))
 
     def _stream(self, session: _Session, body: RequestBody) -> Iterator[bytes]:
@@ -157,14 +173,16 @@ class SsyncHandler:
         offers: list[Offer] = []
         for _ in range(2 if session.purpose.is_urgent else OFFERS_MAX):
             line = read_line(body)
-            is_end = line == ssync.MISSING_END
-            if not is_end:
+            is_offer = line != ssync.MISSING_END and not session.is_switch(line)
+            if is_offer:
                 offers.append(self._offer(session, line))
-            if len(offers) == OFFERS_PER_BATCH or (is_end and offers):
+            if len(offers) == OFFERS_PER_BATCH or (offers and not is_offer):
                 wanted += [each.line() for each in self._compare_offers(session, offers)]
                 offers = []
-            if is_end:
+            if line == ssync.MISSING_END:
                 return wanted
+            if not is_offer:
+                session = session.switched(line)
         raise BadLine("too many offers in one session")
 
     def _offer(self, session: _Session, line: str) -> Offer:
@@ -189,19 +207,33 @@ class SsyncHandler:
         _expect(body, ssync.UPDATES_START)
         outcome = _Outcome()
         while (line := read_line(body)) != ssync.UPDATES_END:
-            sub = ssync.read_subrequest(line, body)
-            content = LimitedBody(body, sub.length)
-            problem = self._store(session, sub, content)
-            content.discard()
-            if problem is None:
-                outcome.successes += 1
-            else:
-                self._count_failure(session, outcome, problem)
+            if session.is_switch(line):
+                session = session.switched(line)
+                continue
+            for problem in self._update(session, line, body):
+                if problem is None:
+                    outcome.successes += 1
+                else:
+                    self._count_failure(session, outcome, problem)
         if outcome.failures:
             raise _Failed(
                 HTTPStatus.INTERNAL_SERVER_ERROR,
                 f"{outcome.failures} failures, {outcome.successes} successes; first: {outcome.first}",
             )
+
+    def _update(self, session: _Session, line: str, body: DetachableBody) -> list[str | None]:
+        """Stores the frame or the subrequest that begins with this line. Returns the error of each change, or None."""
+        if self.receiver is not None and session.has_records and line.startswith(records.RECORDS):
+            frame = LimitedBody(body, records.number_in(line, records.RECORDS, records.FRAME_BYTES_MAX)).read()
+            try:
+                return self.receiver.store(session.device, session.policy_index, frame)
+            except DeviceUnavailable as error:
+                raise _Failed(HTTPStatus.INSUFFICIENT_STORAGE, str(error)) from None
+        sub = ssync.read_subrequest(line, body)
+        content = LimitedBody(body, sub.length)
+        problem = self._store(session, sub, content)
+        content.discard()
+        return [problem]
 
     def _store(self, session: _Session, sub: Subrequest, content: LimitedBody) -> str | None:
         """Executes one subrequest. Returns the error, or None if it was stored or was not needed."""

@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 DISCARD_BYTES = 1 << 18
 
-_ETAG = re.compile(r"\"?[0-9a-fA-F]{32}\"?")
+ETAG_FORMAT = re.compile(r"\"?[0-9a-fA-F]{32}\"?")
 _CONTROL_PREFIXES = ("x-backend-", "x-container-", "x-account-", "x-delete-at-", "x-if-", "if-")
 """The prefixes of headers that instruct a server, for example to call another one. They are never stored with an
 object."""
@@ -108,11 +108,16 @@ class LimitedBody:
         raise BadRequest("SSYNC does not support footers")
 
 
+def is_metadata(name: str) -> bool:
+    """Returns whether a replicated header is stored with the object as it is."""
+    return name not in _NOT_METADATA and not name.startswith(_CONTROL_PREFIXES)
+
+
 def request_of(sub: Subrequest, device: str, partition: str, policy_index: int, body: LimitedBody) -> Request:
     """Returns the request for an ordinary handler. Raises BadRequest."""
-    if sub.method == "PUT" and not _ETAG.fullmatch(sub.headers.get("etag", "")):
+    if sub.method == "PUT" and not ETAG_FORMAT.fullmatch(sub.headers.get("etag", "")):
         raise BadRequest("the ETag of the body is missing")
-    metadata = [name for name in sub.headers if name not in _NOT_METADATA and not name.startswith(_CONTROL_PREFIXES)]
+    metadata = list(filter(is_metadata, sub.headers))
     if any(" " in name for name in metadata):
         raise BadRequest("a header name contains a space")
     environ: dict[str, object] = {

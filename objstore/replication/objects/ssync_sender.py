@@ -7,7 +7,7 @@ are sent, so that a corrupt replica is never propagated. See doc/formats/replica
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -122,16 +122,14 @@ def _run_session(
     in_sync: frozenset[str] = frozenset()
     sent = 0
     try:
-        wanted = _offer(session, replicas)
+        offers = [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
+        wanted = exchange_offers(session, offers, {replica.hash_hex for replica in replicas})
         in_sync = frozenset(replica.hash_hex for replica in replicas if replica.hash_hex not in wanted)
         session.send(ssync.encode(ssync.UPDATES_START))
         for each in wanted.values() if source is not None else ():
             assert source is not None
-            sent += _send(session, each, source)
-        session.send(ssync.encode(ssync.UPDATES_END))
-        _expect(session, ssync.UPDATES_START)
-        _expect(session, ssync.UPDATES_END)
-        session.end()
+            sent += send_object(session, each, source)
+        end_updates(session)
     except BadLine as error:
         return SsyncResult(failure=NodeFailure.of_lie(node, str(error)))
     except (PeerError, OSError, DeviceUnavailable, CorruptBody, ssync.LineBreak) as error:
@@ -139,10 +137,10 @@ def _run_session(
     return SsyncResult(in_sync, sent, session.sent)
 
 
-def _offer(session: DuplexRequest, replicas: Sequence[ObjectReplica]) -> Mapping[str, WantedParts]:
-    """Offers objects, and returns the peer's requests by hash. Raises BadLine or PeerError."""
-    offered = {replica.hash_hex for replica in replicas}
-    offers = [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
+def exchange_offers(
+    session: DuplexRequest, offers: Sequence[str], offered: Container[str]
+) -> Mapping[str, WantedParts]:
+    """Sends the lines that offer these hashes, and returns the peer's requests by hash. Raises BadLine or PeerError."""
     session.send(ssync.encode(ssync.MISSING_START, *offers, ssync.MISSING_END))
     _expect(session, ssync.MISSING_START)
     wanted: dict[str, WantedParts] = {}
@@ -159,7 +157,15 @@ def _offer(session: DuplexRequest, replicas: Sequence[ObjectReplica]) -> Mapping
     return wanted
 
 
-def _send(session: DuplexRequest, wanted: WantedParts, source: SsyncSource) -> int:
+def end_updates(session: DuplexRequest) -> None:
+    """Ends a session, and waits until the peer has stored everything. Raises BadLine or PeerError."""
+    session.send(ssync.encode(ssync.UPDATES_END))
+    _expect(session, ssync.UPDATES_START)
+    _expect(session, ssync.UPDATES_END)
+    session.end()
+
+
+def send_object(session: DuplexRequest, wanted: WantedParts, source: SsyncSource) -> int:
     """Sends the current version of one object. Returns 1, or 0 if the object no longer exists."""
     opened = source.open(wanted.hash_hex)
     if opened is None:

@@ -3,7 +3,9 @@
 The basic job is one partition of one policy on one drive. A primary compares suffix hashes with the other primaries,
 and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
 each peer (replication/in_sync_cache.py). Changed partitions first go through a digest exchange, many per job, and only
-those that differ are compared individually (replication/objects/digest_exchange.py).
+those that differ are compared individually (replication/objects/digest_exchange.py). Packed objects are
+pushed before that, for all partitions of the job together (replication/objects/bulk_push.py). A partition without files
+then needs no individual comparison.
 
 A handoff pushes everything to all primaries and then removes its own replica:
 
@@ -28,6 +30,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from objstore.consistency.sync_state import STALE_PARTITIONS
@@ -43,7 +46,7 @@ from objstore.peers.node_client import Reply
 from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.replication.in_sync_cache import InSyncCache
-from objstore.replication.objects.digest_exchange import MatchingPartition, matching_partitions, summarise
+from objstore.replication.objects.digest_exchange import Comparison, Summaries, compare, summarise
 from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.replication.scrub import Scrubber
@@ -57,7 +60,7 @@ from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engines, StoredPartition
 from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
 from objstore.storage.replicas import ObjectReplica
-from objstore.wire.replication.summaries import PARTITIONS_MAX, PartitionSummary
+from objstore.wire.replication.summaries import PARTITIONS_MAX
 
 _log = logging.getLogger("objstore.object-replicator")
 _LOCK_TIMEOUT_S = 5.0
@@ -103,6 +106,14 @@ class DigestExchangeJob(PassJob):
 
 
 @dataclass(frozen=True, slots=True)
+class PackedHandoffsJob(PassJob):
+    """The replication of several handoff partitions, whose packed objects are pushed together."""
+
+    policy_index: int
+    partitions: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class ObjectBackfillJob(PassJob):
     """The backfill of a drive that may lack data that it has acknowledged."""
 
@@ -117,7 +128,9 @@ class UnavailableDriveJob(PassJob):
     reason: str
 
 
-ReplicateJob = PartitionJob | ObjectTokenCheckJob | DigestExchangeJob | ObjectBackfillJob | UnavailableDriveJob
+ReplicateJob = (
+    PartitionJob | ObjectTokenCheckJob | DigestExchangeJob | PackedHandoffsJob | ObjectBackfillJob | UnavailableDriveJob
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,13 +250,30 @@ class ObjectReplicator:
         if equal:
             yield ObjectTokenCheckJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
-        to_exchange = []
+        is_packing = engine.packed(device, policy_index) is not None
+        to_exchange, handoffs = [], []
         for partition in others:
-            if partition in overlooked or self._peers(device, ring, partition) is None:
+            is_primary = self._peers(device, ring, partition) is not None
+            if is_packing and not is_primary and partition < ring.partition_count:
+                handoffs.append(partition)
+            elif partition in overlooked or not is_primary:
                 yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
             else:
                 to_exchange.append(partition)
-        yield from _digest_jobs(device, policy_index, to_exchange)
+        for some in _groups(handoffs):
+            yield PackedHandoffsJob(f"{_place(device, policy_index)}: handoff {some[0]}", device, policy_index, some)
+        yield from self._digest_jobs(device, policy_index, to_exchange)
+
+    def _digest_jobs(
+        self, device: str, policy_index: int, partitions: Sequence[int]
+    ) -> Iterator[DigestExchangeJob | PartitionJob]:
+        is_packing = self.engines[policy_index].packed(device, policy_index) is not None
+        for some in _groups(partitions):
+            if len(some) == 1 and not is_packing:
+                yield _partition_job(device, policy_index, some[0])
+            else:
+                key = f"{_place(device, policy_index)}: {some[0]} and others"
+                yield DigestExchangeJob(key, device, policy_index, some)
 
     def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation] | None:
         """Returns the other primaries, or None if the drive is not a primary."""
@@ -293,7 +323,7 @@ class ObjectReplicator:
 
     def _is_handoff(self, job: ReplicateJob, ring: Ring) -> bool:
         if not isinstance(job, PartitionJob):
-            return False
+            return isinstance(job, PackedHandoffsJob)
         number = int(job.partition)
         return number < ring.partition_count and self._peers(job.device, ring, number) is None
 
@@ -307,6 +337,8 @@ class ObjectReplicator:
             return self._backfill(job)
         if isinstance(job, DigestExchangeJob):
             return self._exchange_digests(job)
+        if isinstance(job, PackedHandoffsJob):
+            return self._revert_together(job)
         return self._compare(job) if isinstance(job, ObjectTokenCheckJob) else self._replicate(job)
 
     def _backfill(self, job: ObjectBackfillJob) -> Counts:
@@ -331,38 +363,91 @@ class ObjectReplicator:
         found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
         for failure in found.failures:
             _log.warning("job=%s: %s", job.key, failure.reason)
-        self._changed.extend(_digest_jobs(job.device, job.policy_index, [*found.changed]))
+        self._changed.extend(self._digest_jobs(job.device, job.policy_index, [*found.changed]))
         count = len(job.partitions) - len(found.changed)
         return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
 
     def _exchange_digests(self, job: DigestExchangeJob) -> Counts:
-        matching = self._matching(job)
-        counts = Counter(attempted=len(matching), success=len(matching))
+        ring = self.rings.current(job.policy_index)
+        peers = {
+            partition: nodes
+            for partition in job.partitions
+            if ring is not None and (nodes := self._peers(job.device, ring, partition)) is not None
+        }
+        found = self._compare_digests(job, peers)
+        counts: Counter[str] = Counter()
         agreements = self._agreements.get((job.device, job.policy_index))
-        for partition, found in matching.items():
-            counts["hashmatch"] += len(found.others)
+        for partition, matching in found.matching.items():
             if agreements is not None:
-                agreements.note(partition, found.own, found.others)
+                agreements.note(partition, matching.own, matching.others)
+        individual = set(job.partitions) - peers.keys()
+        failed: set[int] = set()
+        is_packing = self.engines[job.policy_index].packed(job.device, job.policy_index) is not None
+        for node in {node.id: node for nodes in peers.values() for node in nodes}.values():
+            lacking, failure = found.differing[node.id], found.failures.get(node.id)
+            if is_packing and failure is not None and not failure.is_unmounted:
+                # An individual comparison would hash every object, only to meet the same failure.
+                self._fail(counts, job, failure.reason)
+                failed |= lacking
+            elif failure is None:
+                individual |= lacking - self._push_packed(job, node, sorted(lacking), counts)
+            else:
+                individual |= lacking
         for partition in job.partitions:
-            if partition not in matching:
+            if partition in individual:
                 counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+            else:
+                same = sum(partition not in found.differing[node.id] for node in peers[partition])
+                counts.update(attempted=1, success=int(partition not in failed), hashmatch=same)
         return counts
 
-    def _matching(self, job: DigestExchangeJob) -> Mapping[int, MatchingPartition]:
-        def ask(node: ReplicaLocation, partitions: Sequence[int]) -> Mapping[int, PartitionSummary]:
-            if self.absences.of(node) is not None:
-                return {}
+    def _compare_digests(self, job: DigestExchangeJob, peers: Mapping[int, Sequence[ReplicaLocation]]) -> Comparison:
+        def ask(node: ReplicaLocation, partitions: Sequence[int]) -> Summaries | NodeFailure:
+            if (absent := self.absences.of(node)) is not None:
+                return absent
             response = self.calls.summaries(node, job.policy_index, partitions)
             self.absences.note(node, response if isinstance(response, NodeFailure) else None)
-            return {} if isinstance(response, NodeFailure) else response
+            return response
 
-        ring = self.rings.current(job.policy_index)
-        if ring is None:
-            return {}
-        peers = {each: nodes for each in job.partitions if (nodes := self._peers(job.device, ring, each)) is not None}
         engine = self.engines[job.policy_index]
-        own = self.threads.run(job.device, summarise, engine, self.clock, job.device, job.policy_index, [*peers])
-        return matching_partitions(own, peers, ask)
+        own = partial(summarise, engine, self.clock, job.device, job.policy_index)
+        return compare(lambda partitions: self.threads.run(job.device, own, partitions), peers, ask)
+
+    def _revert_together(self, job: PackedHandoffsJob) -> Counts:
+        counts: Counter[str] = Counter()
+        ring = self.rings.current(job.policy_index)
+        shared: dict[int, tuple[ReplicaLocation, list[int]]] = {}
+        for partition in job.partitions:
+            if ring is not None and partition < ring.partition_count:
+                for node in role_of(ring.members(partition), partial(self.here.is_device, device=job.device)).peers:
+                    shared.setdefault(node.id, (node, []))[1].append(partition)
+        for node, partitions in shared.values():
+            self._push_packed(job, node, partitions, counts)
+        for partition in job.partitions:
+            counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+        return counts
+
+    def _push_packed(
+        self,
+        job: DigestExchangeJob | PackedHandoffsJob,
+        node: ReplicaLocation,
+        partitions: Sequence[int],
+        counts: Counter[str],
+    ) -> set[int]:
+        """Returns the partitions that the push has completed. The individual jobs of the others meet and count any
+        error."""
+        if not partitions or self.absences.of(node) is not None:
+            return set()
+        try:
+            pushed = self.deliverer.push_packed(node, job.device, job.policy_index, partitions)
+        except (DomainError, OSError) as error:
+            _log.warning("job=%s: %s", job.key, error)
+            return set()
+        counts.update(pushed.counts)
+        if pushed.failure is not None:
+            self.absences.note(node, pushed.failure)
+            _log.warning("job=%s: %s", job.key, pushed.failure.reason)
+        return pushed.complete
 
     def _replicate(self, job: PartitionJob) -> Counts:
         counts: Counter[str] = Counter(attempted=1)
@@ -435,13 +520,23 @@ class ObjectReplicator:
             # Hashing removes superseded and reclaimable files, so that they are not offered.
             old = run(job.device, engine.overlooked, job.device, job.policy_index, job.partition)
             self._hashes(job, old.suffixes, relist=True)
-            found = (
-                (suffix, run(job.device, partition.inventory, suffix)) for suffix in run(job.device, partition.suffixes)
-            )
-            for batch in batches(found, CONFIRMED_AT_ONCE):
+            for batch in self._handoff_batches(job, partition):
                 self._revert_batch(job, partition, primaries, batch, counts)
             if not counts[FAILURES]:
                 counts["partitions_removed"] += run(job.device, partition.remove_if_empty)
+
+    def _handoff_batches(self, job: PartitionJob, partition: StoredPartition) -> Iterator[list[ObjectReplica]]:
+        """Lazily yields the packed objects, and then the others."""
+        packed = self.engines[job.policy_index].packed(job.device, job.policy_index)
+        replicas = [] if packed is None else self.threads.run(job.device, packed.inventory, job.partition)
+        for first in range(0, len(replicas), CONFIRMED_AT_ONCE):
+            yield replicas[first : first + CONFIRMED_AT_ONCE]
+        if packed is not None and self.threads.run(job.device, packed.is_all_packed, job.partition):
+            return
+        seen = {replica.hash_hex for replica in replicas}
+        found = self.deliverer.inventories(job.device, partition, self.threads.run(job.device, partition.suffixes))
+        others = ((suffix, [each for each in listed if each.hash_hex not in seen]) for suffix, listed in found)
+        yield from batches(others, CONFIRMED_AT_ONCE)
 
     def _revert_batch(
         self,
@@ -462,14 +557,19 @@ class ObjectReplicator:
             self._note(counts, job, delivery)
             confirmed.append(delivery.confirmed)
         needed = confirmations_needed(len(primaries), self.rules.handoff_delete)
-        for suffix, replicas in removable(batch, confirmed, needed).items():
-            counts["remove"] += self.threads.run(job.device, self._remove, job.device, partition, suffix, replicas)
+        if by_suffix := removable(batch, confirmed, needed):
+            counts["remove"] += self.threads.run(job.device, self._remove, job, partition, by_suffix)
 
-    def _remove(self, device: str, partition: StoredPartition, suffix: str, replicas: list[ObjectReplica]) -> int:
+    def _remove(
+        self, job: PartitionJob, partition: StoredPartition, by_suffix: Mapping[str, list[ObjectReplica]]
+    ) -> int:
         """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
         the next pass."""
-        since_ns = unsafe_since(self.fs, DriveDirectories(self.devices.path(device)), boot_id())
-        return partition.remove_confirmed(suffix, replicas, since_ns)
+        since_ns = partial(unsafe_since, self.fs, DriveDirectories(self.devices.path(job.device)), boot_id())
+        packed = self.engines[job.policy_index].packed(job.device, job.policy_index)
+        if packed is not None:
+            return packed.remove_confirmed(job.partition, list(chain(*by_suffix.values())), since_ns())
+        return sum(partition.remove_confirmed(suffix, replicas, since_ns()) for suffix, replicas in by_suffix.items())
 
     def _remote_hashes(self, node: ReplicaLocation, job: PartitionJob) -> RemoteHashes | NodeFailure:
         absent = self.absences.of(node)
@@ -498,7 +598,7 @@ class ObjectReplicator:
         if delivery.failure is not None:
             self._fail(counts, job, delivery.failure.reason)
 
-    def _fail(self, counts: Counter[str], job: PartitionJob, reason: str) -> None:
+    def _fail(self, counts: Counter[str], job: PassJob, reason: str) -> None:
         counts[FAILURES] += 1
         _log.warning("job=%s: %s", job.key, reason)
 
@@ -536,15 +636,9 @@ def _partition_job(device: str, policy_index: int, partition: int, overlooked: t
     return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
 
 
-def _digest_jobs(
-    device: str, policy_index: int, partitions: Sequence[int]
-) -> Iterator[DigestExchangeJob | PartitionJob]:
+def _groups(partitions: Sequence[int]) -> Iterator[tuple[int, ...]]:
     for first in range(0, len(partitions), PARTITIONS_MAX):
-        some = tuple(partitions[first : first + PARTITIONS_MAX])
-        if len(some) == 1:
-            yield _partition_job(device, policy_index, some[0])
-        else:
-            yield DigestExchangeJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
+        yield tuple(partitions[first : first + PARTITIONS_MAX])
 
 
 def _place(device: str, policy_index: int) -> str:

@@ -4,6 +4,8 @@ otherwise.
 bring() serves replication between primaries. confirm() serves a handoff, which removes its replica once the peer has
 confirmed it, and so always requests the confirmation by ssync. If a peer serves no rsync module, ssync is used for the
 rest of the pass. If its rsync is busy, ssync is used for that transfer only.
+
+rsync copies only files. Packed objects go by push_packed(), or by ssync if the peer does not support that.
 """
 
 from __future__ import annotations
@@ -11,13 +13,14 @@ from __future__ import annotations
 import itertools
 import logging
 from collections import Counter
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
 from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication.objects.bulk_push import BulkResult, push_packed
 from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
 from objstore.replication.objects.rsync import RsyncPush
@@ -29,10 +32,12 @@ from objstore.runtime import green
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.engine import Engines, StoredPartition
+from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica
 
 _log = logging.getLogger("objstore.object-replicator")
 USE_SSYNC = NodeFailure("rsync is unavailable")
+_SUFFIXES_AT_ONCE = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +91,14 @@ class ObjectTransfers:
         drive."""
         counts: Counter[str] = Counter()
         partition = self._partition(device, subject)
-        found = ((suffix, self.threads.run(device, partition.inventory, suffix)) for suffix in suffixes)
+        found = self.inventories(device, partition, suffixes)
+        if self._packed(device, subject) is not None:
+            for batch in batches(found):
+                failure = self._rsync_files(node, device, subject, batch, counts)
+                failure = failure or self._run_ssync(node, device, subject, batch, counts).failure
+                if failure is not None:
+                    return TransferResult(counts, failure=failure)
+            return TransferResult(counts)
         first = list(itertools.islice(batches(found, self.small.objects + 1), 1))
         if self._uses_rsync(node, partition) and not (first and self._is_small(device, partition, first[0])):
             pushed = self._push(node, device, subject, suffixes, counts)
@@ -110,11 +122,8 @@ class ObjectTransfers:
         lacking = [replica for replica in batch if replica.hash_hex not in first.in_sync]
         if first.failure is not None or not lacking:
             return _delivered(counts, first.in_sync, first.failure)
-        if uses_rsync and not self._is_small(device, partition, lacking):
-            wanting = sorted({replica.hash_hex[-3:] for replica in lacking})
-            pushed = self._push(node, device, subject, wanting, counts)
-            if pushed not in (None, USE_SSYNC):
-                return TransferResult(counts, first.in_sync, pushed)
+        if (failure := self._rsync_files(node, device, subject, lacking, counts)) is not None:
+            return TransferResult(counts, first.in_sync, failure)
         # Sent objects are offered again, because only that response proves that they are readable and durable there.
         second = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True)
         confirmed = first.in_sync | second.in_sync
@@ -123,9 +132,55 @@ class ObjectTransfers:
             return _delivered(counts, confirmed | third.in_sync, third.failure)
         return _delivered(counts, confirmed, second.failure)
 
+    def push_packed(
+        self, node: ReplicaLocation, device: str, policy_index: int, partitions: Sequence[int]
+    ) -> BulkResult:
+        """Pushes the packed objects of these partitions that the peer lacks. Raises the same errors as bring()."""
+        source = self._source(device, SsyncPartition(policy_index, str(partitions[0])))
+        return push_packed(self.in_band, node, partitions, source)
+
+    def inventories(
+        self, device: str, partition: StoredPartition, suffixes: Sequence[str]
+    ) -> Iterator[tuple[str, list[ObjectReplica]]]:
+        """Lazily yields each suffix with its objects. It reads several suffixes per call to the drive's thread."""
+
+        def read(some: Sequence[str]) -> list[tuple[str, list[ObjectReplica]]]:
+            return [(suffix, partition.inventory(suffix)) for suffix in some]
+
+        for first in range(0, len(suffixes), _SUFFIXES_AT_ONCE):
+            yield from self.threads.run(device, read, suffixes[first : first + _SUFFIXES_AT_ONCE])
+
     def forget_failures(self) -> None:
         """Forgets which peers lack rsync, so that the next pass tries it again."""
         self._without_rsync.clear()
+
+    def _rsync_files(
+        self,
+        node: ReplicaLocation,
+        device: str,
+        subject: SsyncPartition,
+        replicas: Sequence[ObjectReplica],
+        counts: Counter[str],
+    ) -> NodeFailure | None:
+        """Copies the objects that are files by rsync, if it is available and worthwhile. An ssync must follow."""
+        partition, packed = self._partition(device, subject), self._packed(device, subject)
+        if not self._uses_rsync(node, partition):
+            return None
+        if packed is not None:
+            pairs = [(subject.partition, replica.hash_hex) for replica in replicas]
+            left_out = {hash_hex for _, hash_hex in self.threads.run(device, packed.in_storage_order, pairs)}
+            replicas = [replica for replica in replicas if replica.hash_hex not in left_out]
+        if self._is_small(device, partition, replicas):
+            return None
+        pushed = self._push(node, device, subject, sorted({replica.hash_hex[-3:] for replica in replicas}), counts)
+        return None if pushed is USE_SSYNC else pushed
+
+    def _packed(self, device: str, subject: SsyncPartition) -> PackedObjects | None:
+        return self.engines[subject.policy_index].packed(device, subject.policy_index)
+
+    def _source(self, device: str, subject: SsyncPartition) -> DriveSource:
+        throttle = BandwidthLimit(self.bandwidth_kb_s, self.clock, self.sleep) if self.bandwidth_kb_s else None
+        return DriveSource(self.engines[subject.policy_index], self.secrets, self.threads, device, subject, throttle)
 
     def _is_small(self, device: str, partition: StoredPartition, replicas: Sequence[ObjectReplica]) -> bool:
         if len(replicas) > self.small.objects:
@@ -183,8 +238,7 @@ class ObjectTransfers:
         is_confirming: bool = False,
         sends: bool = True,
     ) -> SsyncResult:
-        throttle = BandwidthLimit(self.bandwidth_kb_s, self.clock, self.sleep) if self.bandwidth_kb_s else None
-        source = DriveSource(self.engines[subject.policy_index], self.secrets, self.threads, device, subject, throttle)
+        source = self._source(device, subject)
         outcome = self.in_band.synchronise(node, subject, batch, source, is_confirming=is_confirming, sends=sends)
         counts["ssync"] += 1
         counts["objects"] += outcome.sent

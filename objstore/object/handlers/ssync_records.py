@@ -1,0 +1,201 @@
+"""Stores the frames of an SSYNC session (wire/replication/records.py), each with one sync.
+
+A record has the effect of the subrequest that it stands for, without a request of its own. Records come from a peer,
+and may be wrong or malicious, so each one is verified, and an invalid one costs the others nothing.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from objstore.core.errors import BadRequest, Corrupt, DeviceUnavailable, DomainError
+from objstore.core.names import backend_path, wsgi_of
+from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.object.consistency.aborted_writes import AbortedWrites
+from objstore.object.consistency.late_writes import LateWrites
+from objstore.object.context import ObjectContext
+from objstore.object.handlers.ssync_requests import ETAG_FORMAT, is_metadata
+from objstore.runtime.checksum import crc32c, parse_crc
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import (
+    CONTENT_TYPE,
+    CONTENT_TYPE_TIMESTAMP,
+    CRC_HEADER,
+    ETAG,
+    TIMESTAMP,
+    Absent,
+    Batch,
+    StoredObject,
+)
+from objstore.wire.replication.records import Record, parse_frame
+
+IN_FLIGHT_S = 900.0
+"""The age up to which a proxy may still be sending a small write. Older writes get no notes (object/consistency),
+because a rebuild would otherwise push the notes of current writes out of their table."""
+
+
+class _Change(NamedTuple):
+    """A verified record.
+
+    headers: The headers to store.
+    typed_at: The timestamp of a POST's content type.
+    """
+
+    method: str
+    address: ObjectAddress
+    timestamp: Timestamp
+    headers: dict[str, str]
+    body: bytes | memoryview
+    crc: int
+    typed_at: Timestamp
+
+
+class _Stored(NamedTuple):
+    """A write that is on the drive. is_last: Whether no later POST is in effect."""
+
+    is_last: bool
+
+
+_Result = _Stored | str | None
+"""The result of a record: stored, an error message, or None if the drive has a version that is at least as new."""
+
+
+@dataclass(frozen=True, slots=True)
+class RecordReceiver:
+    context: ObjectContext
+    late: LateWrites
+    aborted: AbortedWrites
+
+    def store(self, device: str, policy_index: int, frame: bytes) -> list[str | None]:
+        """Returns the error of each record, or None if it is durable or was not needed.
+
+        Raises BadLine, in which case nothing is stored, DeviceUnavailable or OSError.
+        """
+        threads = self.context.threads
+        parsed = threads.read(device, self._parse, device, policy_index, frame)
+        problems: list[str | None] = [each for each in parsed if isinstance(each, str)]
+        recent = Timestamp.from_seconds(max(0.0, self.context.clock.now().seconds - IN_FLIGHT_S))
+        changes = []
+        for change in parsed:
+            if isinstance(change, str):
+                continue
+            if change.timestamp < recent or self.aborted.receive(change.address, change.timestamp):
+                changes.append(change)
+            else:
+                problems.append(f"{change.method} {change.address.name!r}: the write has been aborted")
+        # If the batch fails, any of its writes may be stored, so all of them still count as received.
+        results = threads.run(device, self._commit, device, policy_index, changes) if changes else []
+        for change, result in zip(changes, results, strict=True):
+            problems.append(result if isinstance(result, str) else None)
+            if change.timestamp < recent:
+                continue
+            if not isinstance(result, _Stored):
+                self.aborted.not_stored(change.address, change.timestamp)
+            elif result.is_last:
+                self.late.remember(change.address, change.timestamp, change.method, change.headers.get(ETAG, ""))
+        return problems
+
+    def _parse(self, device: str, policy_index: int, frame: bytes) -> list[_Change | str]:
+        found: list[_Change | str] = []
+        for record in parse_frame(frame):
+            try:
+                found.append(self._verified(device, policy_index, record))
+            except (DomainError, InvalidTimestamp) as error:
+                found.append(f"{record.method} {record.name!r}: {error}")
+        return found
+
+    def _verified(self, device: str, policy_index: int, record: Record) -> _Change:
+        """Raises BadRequest or InvalidTimestamp."""
+        path = backend_path(wsgi_of(f"/{device}/{record.partition}{record.name}"), 5, 5)
+        address = self.context.address(path, policy_index)
+        if address.name != record.name:
+            raise BadRequest("the name is invalid")
+        if not self.context.placement.fits(policy_index, address.partition, address.hash_hex):
+            raise BadRequest(f"it does not belong in partition {address.partition}")
+        sent = record.headers
+        timestamp = typed_at = Timestamp.parse(sent.get(TIMESTAMP, ""))
+        headers = {name: value for name, value in sent.items() if is_metadata(name) and name != CRC_HEADER}
+        if not headers.get("x-delete-at", "0").isdecimal():
+            raise BadRequest("Non-integer X-Delete-At")
+        if sent.get(CONTENT_TYPE):
+            headers[CONTENT_TYPE] = sent[CONTENT_TYPE]
+            if CONTENT_TYPE_TIMESTAMP in sent:
+                typed_at = Timestamp.parse(sent[CONTENT_TYPE_TIMESTAMP])
+        crc = crc32c(record.body)
+        if record.method == "PUT":
+            headers[ETAG] = _verified_etag(record, crc)
+        return _Change(record.method, address, timestamp, headers, record.body, crc, typed_at)
+
+    def _commit(self, device: str, policy_index: int, changes: list[_Change]) -> list[_Result]:
+        engine = self.context.engines[policy_index]
+        results: list[_Result] = []
+        with engine.batch(device, policy_index) as batch:
+            for change in changes:
+                try:
+                    results.append(_APPLY[change.method](batch, change, _current(batch, change.address)))
+                except DeviceUnavailable:
+                    raise
+                except DomainError as error:
+                    results.append(f"{change.method} {change.address.name!r}: {error}")
+        return results
+
+
+def _verified_etag(record: Record, crc: int) -> str:
+    """Returns the ETag of a PUT whose body matches its CRC32C or, without one, its ETag. Raises BadRequest."""
+    etag, stated = record.headers.get(ETAG, ""), parse_crc(record.headers.get(CRC_HEADER))
+    if not ETAG_FORMAT.fullmatch(etag) or not record.headers.get(CONTENT_TYPE):
+        raise BadRequest("the ETag or the content type is missing")
+    etag = etag.strip('"').lower()
+    if stated is None and hashlib.md5(record.body, usedforsecurity=False).hexdigest() != etag:
+        raise BadRequest("the body does not match its ETag")
+    if stated not in (None, crc):
+        raise BadRequest("the body does not match the CRC32C in its metadata")
+    return etag
+
+
+def _current(batch: Batch, address: ObjectAddress) -> StoredObject | Absent:
+    try:
+        return batch.stat(address)
+    except Corrupt:
+        return Absent()  # The engine has quarantined it, and this record replaces it.
+
+
+def _put(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Result:
+    if _is_superseded(change, stored):
+        return None
+    batch.store(change.address, change.body, change.crc, change.timestamp, change.headers)
+    return _Stored(isinstance(stored, Absent) or stored.timestamp <= change.timestamp)
+
+
+def _delete(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Result:
+    if _is_superseded(change, stored):
+        return None
+    batch.delete(change.address, change.timestamp)
+    return _Stored(isinstance(stored, Absent) or stored.timestamp <= change.timestamp)
+
+
+def _post(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Result:
+    """Applies the metadata and the content type, each of which has its own timestamp (post.py)."""
+    if isinstance(stored, Absent):
+        return None
+    headers = dict(change.headers)
+    content_type, typed_at = headers.pop(CONTENT_TYPE, ""), change.typed_at
+    if not content_type or typed_at <= stored.content_type_timestamp:
+        if stored.timestamp >= change.timestamp:
+            return None
+        content_type, typed_at = stored.headers.get(CONTENT_TYPE, ""), stored.content_type_timestamp
+    if typed_at > stored.data_timestamp:
+        batch.post(change.address, change.timestamp, {**headers, CONTENT_TYPE: content_type}, typed_at)
+    else:
+        batch.post(change.address, change.timestamp, headers, None)
+    return _Stored(True)
+
+
+def _is_superseded(change: _Change, stored: StoredObject | Absent) -> bool:
+    newest = stored.timestamp if isinstance(stored, Absent) else stored.data_timestamp
+    return newest is not None and newest >= change.timestamp
+
+
+_APPLY = {"PUT": _put, "POST": _post, "DELETE": _delete}
