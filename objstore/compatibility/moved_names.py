@@ -1059,6 +1059,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Watched": "ResponseSource",
     },
     "objstore.http.client.dial": {"secured": "start_tls"},
+    "objstore.http.client.times_line": {
+        "RETRY_S": "objstore.http.client.upgrades:RETRY_S",
+        "AGAIN_S": "objstore.http.client.upgrades:AGAIN_S",
+    },
     "objstore.http.client.external": {
         "Answer": "ServiceResponse",
         "BadAnswer": "BadServiceResponse",

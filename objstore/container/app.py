@@ -20,7 +20,7 @@ from objstore.container.shard_upkeep import ShardUpkeep
 from objstore.db.container.broker import KIND
 from objstore.dbserver.server import DatabaseServer
 from objstore.http.client.api import ConnectionPool, request
-from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -34,6 +34,7 @@ from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
 from objstore.wire import shard_range
 from objstore.wire.update_targets import UpdateTarget, targets_of
+from objstore.wire.write_batches import METHOD as WRITES
 
 logger = logging.getLogger("objstore.container")
 
@@ -91,7 +92,8 @@ def make_app(
     }
     repair = DatabaseRepairHandlers.of(service.node)
     replicating = repair.replicating(partial(replicate.replicate, service))
-    app = service.node.app(handlers, replicating, repair.handlers)
+    writes = write_channel_handler(partial(rows.commit_records, service), logger)
+    app = service.node.app(handlers, replicating, {**repair.handlers, WRITES: writes})
     if service.reports is not None:
         app.resources.callback(service.reports.close)
     return app

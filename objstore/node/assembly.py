@@ -58,7 +58,7 @@ def _with_pipeline(ini: IniFile, names: list[str]) -> IniFile:
 def build(ini: IniFile, role: str) -> tuple[Any, list[str]]:
     """Returns the WSGI application and notes for the log. Raises ConfigError, which lists every problem."""
     if role != "proxy-server":
-        return load_app(ini), []
+        return load_app(ini, filters=_filters(ini)), []
     full, notes = complete_pipeline(ini)
     return load_app(full, filters=_filters(full)), notes
 

@@ -12,7 +12,7 @@ from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.http.client.api import ConnectionPool
-from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
@@ -28,10 +28,12 @@ from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.times import RepairPushHandler, TimesHandler
+from objstore.object.handlers.writes import RecordWrites
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import ContainerUpdates, UpdateDelivery
 from objstore.object.updates.delivery import HttpPeers, RowDelivery
+from objstore.object.updates.held_rows import HeldRows
 from objstore.object.updates.intent_markers import OpenChanges
 from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
@@ -54,6 +56,7 @@ from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.probe import METHOD as PROBE
+from objstore.wire.write_batches import METHOD as WRITES
 
 
 @reads(ObjectServerSettings)
@@ -107,6 +110,7 @@ def build(
     read = ReadHandler(context)
     late, aborted = LateWrites(context), AbortedWrites(context)
     slots = ReplicationSlots(devices, GreenFs())
+    held = HeldRows(context.updates, context.logger)
     app = BackendApp(
         "object",
         {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
@@ -123,13 +127,14 @@ def build(
             BATCH: BatchHandler(lambda request: app.respond(request)),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
+            WRITES: write_channel_handler(RecordWrites(context, held).commit, context.logger),
             PROMISE: PromiseHandler(context, aborted),
             SPREAD: RepairPushHandler(context, _sender(settings), aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
     )
-    for resource in (devices, threads, replication.threads, context.changes):
+    for resource in (devices, threads, replication.threads, context.changes, held):
         app.resources.callback(resource.close)
     return app
 

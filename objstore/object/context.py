@@ -21,7 +21,7 @@ from objstore.object.updates.intent_markers import OpenChange, OpenChanges
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CRC_HEADER, Absent, Engine, Engines, StoredObject
+from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, Engine, Engines, StoredObject
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
@@ -29,6 +29,7 @@ from objstore.wire.request import POLICY_INDEX
 
 _USER_METADATA = ("HTTP_X_OBJECT_META_", "HTTP_X_OBJECT_TRANSIENT_SYSMETA_")
 _METADATA = (*_USER_METADATA, "HTTP_X_OBJECT_SYSMETA_")
+_METADATA_NAMES = tuple(map(header_name, _METADATA))
 _NEVER_KEPT = frozenset({"content-length", "etag", "deleted", CRC_HEADER})
 
 
@@ -136,6 +137,19 @@ class ObjectContext:
         for name in _NEVER_KEPT & kept.keys():
             del kept[name]
         return kept
+
+    def record_headers_to_store(self, headers: Mapping[str, str]) -> dict[str, str]:
+        """Works like headers_to_store() for the record of a PUT, and includes its content type and ETag."""
+        others = self._kept_of_records
+        return {
+            name: value
+            for name, value in headers.items()
+            if (value and name in others) or (name.startswith(_METADATA_NAMES) and name not in _NEVER_KEPT)
+        }
+
+    @cached_property
+    def _kept_of_records(self) -> frozenset[str]:
+        return frozenset(map(header_name, self._allowed_keys)) - _NEVER_KEPT | {CONTENT_TYPE, ETAG}
 
     @cached_property
     def _allowed_keys(self) -> frozenset[str]:

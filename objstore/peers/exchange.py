@@ -18,6 +18,7 @@ from urllib.parse import quote
 
 from objstore.http.client.api import BadResponse, PeerBroken, PeerConnection, PeerError, ResponseHead
 from objstore.http.client.times_line import TimesCall
+from objstore.http.client.write_channels import RecordCall, RecordConnection, WriteChannel
 from objstore.http.status import HTTPStatus
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
@@ -41,6 +42,8 @@ class Pool(Protocol):
     def connect_new(self, host: str, port: int, timeout_s: float) -> PeerConnection: ...
 
     def times_call(self, host: str, port: int, timeout_s: float) -> TimesCall | None: ...
+
+    def write_channel(self, address: tuple[str, int], timeout_s: float) -> WriteChannel | None: ...
 
 
 class BackendRequest(NamedTuple):
@@ -130,6 +133,12 @@ class BackendCaller:
         exchange.connect(self, node.replication_address if use_replication else node.address)
         return exchange
 
+    def adopt(self, node: ReplicaLocation, call: RecordCall, *, slot: int, use_replication: bool) -> BackendExchange:
+        """Works like connect(), for a request that is under way as a record. It is sent only if that is declined."""
+        exchange = BackendExchange(node, slot=slot, interim=False)
+        exchange.adopt(self, node.replication_address if use_replication else node.address, call)
+        return exchange
+
 
 class BackendExchange:
     """One request and its response. `slot` is the caller's number for it.
@@ -173,6 +182,10 @@ class BackendExchange:
                 self._connection = caller.pool.connect(*address, caller.connect_timeout_s)
         except PeerError as error:
             self._failed(error)
+
+    def adopt(self, caller: BackendCaller, address: tuple[str, int], call: RecordCall) -> None:
+        """Takes a record in place of a connection."""
+        self._caller, self._address, self._connection = caller, address, cast(PeerConnection, RecordConnection(call))
 
     def send(self, request: BackendRequest) -> None:
         """Sends the request, once, after connect(). Sends nothing if the connection failed."""

@@ -20,6 +20,7 @@ from objstore.consistency.quorum import majority, required_replicas
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
+from objstore.core.policy import FILE_ENGINE
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -118,6 +119,8 @@ class Services:
         self.expiry_queue = ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         )
+        self.batched_policies = frozenset(policy.index for policy in cluster.policies if policy.engine != FILE_ENGINE)
+        """The policies whose small writes travel in batches. Writes in Swift's layout cannot share a sync."""
         self._finder = finder
         self._policy_types = {policy.index: policy.policy_type for policy in cluster.policies}
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)
@@ -332,11 +335,18 @@ class Services:
         **quorum_rules: bool,
     ) -> ReplicatedWrite:
         """Sends a small write to the candidates, and returns the finished write. The rules are those of WriteQuorum."""
-        is_promised = order is WriteOrder.PROMISED
-        quorum_rules["is_strong"] = place.settings.is_strong or is_promised
-        write = self.new_write(place, plan, use_replication, quorum_rules)
-        write.quorum.is_promised = is_promised
+        write = self.ordered_write(place, plan, use_replication, order, quorum_rules)
         write.run(candidates, can_be_dated_again=order is WriteOrder.LAST)
+        return write
+
+    def ordered_write(
+        self, place: RingLocation, plan: RequestPlan, use_replication: bool, order: WriteOrder, rules: dict[str, bool]
+    ) -> ReplicatedWrite:
+        """Works like new_write(), and adds the rules that the order of the write requires."""
+        is_promised = order is WriteOrder.PROMISED
+        rules["is_strong"] = place.settings.is_strong or is_promised
+        write = self.new_write(place, plan, use_replication, rules)
+        write.quorum.is_promised = is_promised
         return write
 
     def new_write(

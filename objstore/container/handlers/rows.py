@@ -1,4 +1,4 @@
-"""Requests for objects' rows: PUT and DELETE of one row, which object servers send, and UPDATE of many.
+"""Requests for objects' rows: PUT and DELETE of one row, UPDATE of many, and the records of write batches.
 
 Rows are durable before the response is sent. A row needs only the database file, so the database of a deleted container
 accepts rows too, and a live row revives the container. If the container is sharded, a caller that accepts redirects is
@@ -8,16 +8,19 @@ redirected to the shard. See doc/formats/servers.md.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from objstore.container.handlers.put import NO_CONTAINER
 from objstore.container.service import ContainerService
-from objstore.core.errors import BadRequest, BodyTooLarge, NotFound
-from objstore.core.names import BackendPath
+from objstore.core.errors import BadRequest, BodyTooLarge, DomainError, NotFound
+from objstore.core.names import BackendPath, backend_path
 from objstore.core.timestamp import Timestamp
 from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
+from objstore.db.pending.records import object_row
 from objstore.db.replication.wire_rows import object_row_of
+from objstore.http.server.write_channel import Record
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
@@ -48,6 +51,30 @@ def update(service: ContainerService, request: Request) -> Response:
     if not _added(service, request, path, broker, timestamp, lambda: broker.add_many(rows)):
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     return plain(HTTPStatus.ACCEPTED)
+
+
+def commit_records(service: ContainerService, lane: str, records: list[Record]) -> None:
+    """Stores the rows of a write batch (wire/write_records.py) with one sync.
+
+    It declines a malformed row, and all rows if they cannot be stored. An object server then sends them by HTTP.
+    """
+    rows = {}
+    for record in records:
+        with suppress(TypeError, ValueError):
+            row = object_row(tuple(record.fields))
+            if row.name and row.size >= 0 and service.node.policies.by_index(row.storage_policy_index) is not None:
+                rows[record] = row
+    try:
+        path = backend_path(lane, 4, 4)
+        broker = service.broker(path)
+        if not all(row.deleted for row in rows.values()):
+            service.node.check_free_space_for(broker.database)
+        broker.add_many(list(rows.values()))
+    except (DomainError, OSError):
+        return
+    service.note_change(path, broker)
+    for record, row in rows.items():
+        record.method, record.status = "DELETE" if row.deleted else "PUT", HTTPStatus.CREATED
 
 
 def json_list(request: Request) -> list[Any]:

@@ -13,6 +13,7 @@ from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.handshake import PeerAuthenticator
 from objstore.http.client.peer_identity import PeerVerifier, ProbeResponse, current_identity, current_traffic
 from objstore.http.client.times_line import TimesCall, TimesLines
+from objstore.http.client.write_channels import WriteChannel, WriteChannels
 from objstore.http.status import HTTPStatus
 from objstore.http.transport.stream import PeerStream, PlainStream
 from objstore.http.transport.traffic import TrafficSource
@@ -56,6 +57,7 @@ class ConnectionPool:
         self._authenticator = None if traffic is None else PeerAuthenticator(traffic)
         self._peers: dict[Address, PeerVerifier] = {}
         self._times = TimesLines(self.connect_new)
+        self._writes = WriteChannels(self.connect_new)
         self._connected = connected if self._identity is None else connected_to_peer
 
     def connect(self, host: str, port: int, timeout_s: float) -> PeerConnection:
@@ -109,6 +111,10 @@ class ConnectionPool:
         """
         return self._times.call((host, port), timeout_s)
 
+    def write_channel(self, address: Address, timeout_s: float) -> WriteChannel | None:
+        """Returns the write channel to a server, or None if writes must use HTTP. timeout_s is as in times_call()."""
+        return self._writes.get(address, timeout_s)
+
     def park(self, address: Address, stream: PeerStream) -> None:
         parked = self._idle.setdefault(address, deque())
         if len(parked) >= self._idle_per_address:
@@ -134,6 +140,7 @@ class ConnectionPool:
     def close(self) -> None:
         """Closes the idle connections."""
         self._times.close()
+        self._writes.close()
         for parked in [parked for idle in self._idle.values() for parked in idle]:
             parked.close()
         self._idle.clear()

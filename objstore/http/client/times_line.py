@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from objstore.http.client.connection import Address, PeerConnection, ResponseSource
-from objstore.http.client.errors import BadResponse, PeerBroken, PeerError
+from objstore.http.client.errors import BadResponse, PeerBroken
+from objstore.http.client.upgrades import IDLE_S, UpgradedConnections
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineScanner
 from objstore.http.transport.stream import PeerStream
@@ -21,12 +22,6 @@ from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.runtime.green import monotonic
 from objstore.wire.consistency.times import PROTOCOL, TIMES, parse_response, request_line
 
-IDLE_S = 20.0
-"""The idle timeout of a connection, which is shorter than the servers' keep-alive timeout."""
-RETRY_S = 600.0
-"""The delay before another upgrade attempt to a server that lacks the protocol."""
-AGAIN_S = 1.0
-"""The delay before another upgrade attempt to a server that was unreachable."""
 _UNRESPONSIVE_S = 0.1
 """A request that is abandoned sooner than this does not count against its connection."""
 _RECEIVE_BYTES = 65536
@@ -36,54 +31,18 @@ class TimesLines:
     """The shared connections of one pool."""
 
     def __init__(self, connect: Callable[[str, int, float], PeerConnection]) -> None:
-        self._connect = connect
-        self._lines: dict[Address, _Line] = {}
-        self._opening: dict[Address, green.Task] = {}
-        self._not_before_s: dict[Address, float] = {}
+        self._lines = UpgradedConnections(connect, TIMES, PROTOCOL, _Line)
 
     def call(self, address: Address, timeout_s: float) -> TimesCall | None:
         """Returns a call for one request, or None if the request must use HTTP.
 
         timeout_s: The timeout for a new connection, which is opened in the background.
         """
-        line = self._lines.get(address)
-        if line is not None:
-            return TimesCall(line)
-        if address not in self._opening and self._not_before_s.get(address, 0.0) <= monotonic():
-            self._opening[address] = green.spawn(self._open, address, timeout_s)
-        return None
-
-    def _open(self, address: Address, timeout_s: float) -> None:
-        pause_s = AGAIN_S
-        try:
-            stream = self._upgrade(address, timeout_s)
-            if stream is not None:
-                self._lines[address] = _Line(stream, partial(self._forget, address))
-                return
-            pause_s = RETRY_S
-        except PeerError:
-            pass  # The request over HTTP will fail as well, and its caller reports the error.
-        finally:
-            del self._opening[address]
-        self._not_before_s[address] = monotonic() + pause_s
-
-    def _upgrade(self, address: Address, timeout_s: float) -> PeerStream | None:
-        connection = self._connect(*address, timeout_s)
-        try:
-            return connection.switch_protocols(TIMES, PROTOCOL, timeout_s)
-        except BaseException:
-            connection.close()
-            raise
-
-    def _forget(self, address: Address, line: _Line) -> None:
-        if self._lines.get(address) is line:
-            del self._lines[address]
+        line = self._lines.get(address, timeout_s)
+        return None if line is None else TimesCall(line)
 
     def close(self) -> None:
-        for task in list(self._opening.values()):
-            task.kill()
-        for line in list(self._lines.values()):
-            line.close()
+        self._lines.close()
 
 
 class _Line:

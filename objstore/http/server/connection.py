@@ -21,16 +21,20 @@ from objstore.http.server.input import RequestInput
 from objstore.http.server.limits import ServerLimits
 from objstore.http.server.minimum_rate import MinimumRateBody
 from objstore.http.server.sink import ClientSink
+from objstore.http.server.write_channel import ServedChannel
 from objstore.http.server.yielding import YieldingBody
 from objstore.http.status import HTTPStatus, status_line
+from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.transport.stream import PlainStream, RequestStream, Stream
 from objstore.http.wsgi.environ import FINISH, RAW_TARGET, Environ, WSGIApp
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
+from objstore.wire.write_batches import BadFrame
 
 __all__ = ["ServerConnection"]
 
 _RECEIVE_BYTES = 16384
+_CHANNEL_RECEIVE_BYTES = 65536
 _EXCHANGES_PER_YIELD = 8
 """The number of consecutive exchanges after which a connection yields to the others."""
 _BARE = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_URI_TOO_LONG)
@@ -64,6 +68,7 @@ class ServerConnection:
         "_scanner",
         "_held",
         "_lines",
+        "_channel",
         "_unread_bytes",
         "_is_lingering",
         "_ends_at",
@@ -97,6 +102,7 @@ class ServerConnection:
         self._scanner = HeadScanner(server.limits.head)
         self._held = b""
         self._lines: LineResponder | None = None
+        self._channel: ServedChannel | None = None
         self._unread_bytes = 0
         self._is_lingering = False
         self._ends_at = 0.0
@@ -137,6 +143,8 @@ class ServerConnection:
         """
         if self._gate is not None and self._gate.awaits_proof:
             return False
+        if self._channel is not None and self._channel.unconfirmed:
+            return False
         if not self._has_responded or not self._scanner.is_empty or self._unread_bytes or self._is_lingering:
             return False
         try:
@@ -161,6 +169,8 @@ class ServerConnection:
     def close(self) -> None:
         if not self.is_closed:
             self.is_closed = True
+            if self._channel is not None:
+                self._channel.is_closed = True
             self._stream.close()
             self._server.closed(self)
 
@@ -182,6 +192,9 @@ class ServerConnection:
         for count in itertools.count(1):
             if self._lines is not None:
                 if not self._serve_lines(self._lines):
+                    return
+            elif self._channel is not None:
+                if not self._serve_channel(self._channel):
                     return
             elif (head := self._next_admitted_head()) is None or not self._exchange(head):
                 return
@@ -270,24 +283,43 @@ class ServerConnection:
 
     def _serve_lines(self, lines: LineResponder) -> bool:
         """Serves the line requests that have arrived. Returns False if the connection has been parked or closed."""
-        limits = self._server.limits
-        is_quiet = self._is_drained and self._stream.watch.is_quiet
-        data = b"" if self._is_late else None if is_quiet else self._stream.try_recv(_RECEIVE_BYTES)
+        data = self._receive_upgraded(_RECEIVE_BYTES)
         if data is None:
-            self._head_deadline = monotonic() + limits.keepalive_timeout_s
-            self._park_or_end()
             return False
-        if not data or (self._gate is not None and not self._gate.is_still_admitted()):
-            self.close()
-            return False
-        self._is_drained = len(data) < _RECEIVE_BYTES and self._may_drain
         try:
-            self._stream.send(lines.respond(data), limits.client_timeout_s)
+            self._stream.send(lines.respond(data), self._server.limits.client_timeout_s)
         except (LineError, TimedOut) as error:
             self._server.logger.info("client=%s: %s", self._client[0], str(error) or "stopped reading responses")
             self.close()
             return False
         return True
+
+    def _serve_channel(self, channel: ServedChannel) -> bool:
+        """Queues the records that have arrived. Returns False if the connection has been parked or closed."""
+        data = self._receive_upgraded(_CHANNEL_RECEIVE_BYTES)
+        if data is None:
+            return False
+        try:
+            channel.feed(data, is_draining=self._server.is_draining)
+        except BadFrame as error:
+            self._server.logger.info("client=%s: %s", self._client[0], error)
+            self.close()
+            return False
+        return True
+
+    def _receive_upgraded(self, size: int) -> bytes | None:
+        """Returns the next bytes of an upgraded connection, or None if it has been parked or closed."""
+        is_quiet = self._is_drained and self._stream.watch.is_quiet
+        data = b"" if self._is_late else None if is_quiet else self._stream.try_recv(size)
+        if data is None:
+            self._head_deadline = monotonic() + self._server.limits.keepalive_timeout_s
+            self._park_or_end()
+            return None
+        if not data or (self._gate is not None and not self._gate.is_still_admitted()):
+            self.close()
+            return None
+        self._is_drained = len(data) < size and self._may_drain
+        return data
 
     def _skip_unread(self, data: bytes) -> None:
         """Discards the bytes that belong to the unread body of the previous request."""
@@ -350,6 +382,10 @@ class ServerConnection:
         exchange.run(self._server.app, self._environ(head, body))
         if exchange.lines is not None:
             self._lines = exchange.lines
+        elif exchange.lanes is not None:
+            sender = QueuedSender(self._stream, limits.client_timeout_s, self.abort)
+            self._channel = ServedChannel(exchange.lanes, sender, self._server.note)
+        if self._lines is not None or self._channel is not None:
             return exchange.is_reusable and body.is_done and not body.rest
         if exchange.is_reusable and body.is_done:
             self._held = body.rest

@@ -19,6 +19,7 @@ from objstore.http.protocol.head import FIELD_NAME, RequestHead, encode_lines, h
 from objstore.http.protocol.lines import LineResponder
 from objstore.http.server.input import CONTINUE, RequestInput
 from objstore.http.server.sink import ClientSink
+from objstore.http.server.write_channel import Lanes
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Recorder, WSGIApp, outcome_of
 from objstore.runtime.concurrency.time_slice import TimeSlice
@@ -60,11 +61,13 @@ class ServerExchange:
 
     is_reusable: After run(), whether the connection can carry another request.
     lines: The responder if the connection has switched to the line protocol, otherwise None.
+    lanes: The server's lanes if the connection has become a write channel, otherwise None.
     """
 
     __slots__ = (
         "is_reusable",
         "lines",
+        "lanes",
         "_head",
         "_input",
         "_sink",
@@ -88,6 +91,7 @@ class ServerExchange:
     ) -> None:
         self.is_reusable = False
         self.lines: LineResponder | None = None
+        self.lanes: Lanes | None = None
         self._head = head
         self._input = body
         self._sink = sink
@@ -143,7 +147,12 @@ class ServerExchange:
                 self._send_whole(result)
                 return
             if isinstance(result, LineResponder):
-                self._switch_to_lines(result)
+                self._switch_protocols()
+                self.lines = result
+                return
+            if isinstance(result, Lanes):
+                self._switch_protocols()
+                self.lanes = result
                 return
             transfer = getattr(result, "transfer", None)
             if transfer is not None and self._status and not self._sink.has_begun:
@@ -160,11 +169,10 @@ class ServerExchange:
 
     # Sending
 
-    def _switch_to_lines(self, lines: LineResponder) -> None:
+    def _switch_protocols(self) -> None:
         head = [("Connection", "Upgrade"), *self._headers]
         self._sink.begin(head_bytes(f"HTTP/1.1 {self._status}", head), None)
         self._sink.flush()
-        self.lines = lines
 
     def _send_whole(self, pieces: list[bytes] | tuple[bytes, ...]) -> None:
         body = pieces[0] if len(pieces) == 1 else b"".join(pieces)

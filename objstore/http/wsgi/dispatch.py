@@ -10,15 +10,31 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 
 from objstore import __version__
+from objstore.http.server.write_channel import Commit, Lanes
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
+from objstore.wire import write_batches
 from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
 from objstore.wire.object_lock import ENFORCES_LOCKS
 
 Handler = Callable[[Request], Response]
+_IGNORE_WRITES = frozenset({"healthcheck", "recon"})
+"""The filters that do not need to see the requests that write objects and rows."""
+
+
+def write_channel_handler(commit: Commit, logger: logging.Logger) -> Handler:
+    """Returns the handler that upgrades a connection to a write channel (wire/write_batches.py)."""
+    lanes = Lanes(commit, logger)
+
+    def upgrade(request: Request) -> Response:
+        if request.header("upgrade") != write_batches.PROTOCOL:
+            return plain(HTTPStatus.BAD_REQUEST, f"Expected Upgrade: {write_batches.PROTOCOL}")
+        return Response(HTTPStatus.SWITCHING_PROTOCOLS, {"upgrade": write_batches.PROTOCOL}, lanes)
+
+    return upgrade
 
 
 class BackendApp:
@@ -61,6 +77,12 @@ class BackendApp:
         them, so the garbage collector would release these resources much later.
         """
         self.resources.close()
+
+    def stands_behind(self, filters: Iterable[str]) -> None:
+        """Takes the names of the pipeline's filters. Batched writes pass no filter, so they are refused if one may need
+        to see them."""
+        if not _IGNORE_WRITES.issuperset(filters):
+            self._handlers.pop(write_batches.METHOD, None)
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         request = Request(environ)

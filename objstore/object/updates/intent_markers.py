@@ -86,8 +86,11 @@ class OpenChange:
             self._state = self._changes.began(self, self._device)
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
+        self.end(has_failed=kind is not None and not issubclass(kind, _NOTHING_COMMITTED))
+
+    def end(self, *, has_failed: bool = False) -> None:
+        """Closes the change, for a caller that uses no `with` block. The marker continues to cover a failed one."""
         if self._changes is not None and self._state is not None:
-            has_failed = kind is not None and not issubclass(kind, _NOTHING_COMMITTED)
             self._changes.ended(self, self._device, self._state, has_failed=has_failed)
 
 

@@ -89,22 +89,48 @@ def resend_row(
     headers: The headers of the write.
     etag: The ETag of its body. It keeps a server that no longer has the object from storing the empty body.
     """
-    targets = targets_of(rows.members, rows.partition, use_replication=use_replication)
-    own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
-    again = BackendRequest(method, place.path, [*headers, (title(AGAIN), "yes"), *own])
+    request = BackendRequest(method, place.path, headers)
     for pause_s in _PAUSES_S:
         green.sleep(pause_s)
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
-            exchange = services.caller.start(node, again, use_replication=use_replication)
-            deadline_s = green.monotonic() + place.settings.node_timeout
-            if exchange.failure is None and not wait_for_completed([exchange], deadline_s):
-                exchange.fail(PeerTimedOut(f"no response to {method}"))
-            taken = _targets_reached(services, exchange, targets)
-            if taken is not None:
-                if is_majority(services, rows, taken):
+            with_row = repeat_for_row(services, place, node, request, etag, rows, rows.members, use_replication)
+            if with_row is not None:
+                if is_on_majority(services, rows, with_row):
                     return True
                 break  # Another object server would reach no more of the targets.
     return False
+
+
+def repeat_for_row(
+    services: Services,
+    place: RingLocation,
+    node: ReplicaLocation,
+    request: BackendRequest,
+    etag: str,
+    rows: RingLocation,
+    members: Sequence[ReplicaLocation],
+    use_replication: bool,
+) -> list[ReplicaLocation] | None:
+    """Repeats a write to one object server, so that it sends the row to these members of the container.
+
+    Returns the members that have stored the row; the server keeps it for the others. Returns None if the server did not
+    respond or has not applied the write. The other arguments are those of resend_row().
+    """
+    targets = targets_of(members, rows.partition, use_replication=use_replication)
+    own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
+    again = request._replace(headers=[*request.headers, (title(AGAIN), "yes"), *own])
+    exchange = services.caller.start(node, again, use_replication=use_replication)
+    if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + place.settings.node_timeout):
+        exchange.fail(PeerTimedOut(f"no response to {request.method}"))
+    taken = _targets_reached(services, exchange, targets)
+    if taken is None:
+        return None
+    return [member for member, target in zip(members, targets, strict=True) if target in taken]
+
+
+def is_on_majority(services: Services, rows: RingLocation, with_row: Collection[ReplicaLocation]) -> bool:
+    """Returns whether these members are all replicas of the database, or a quorum of those that count."""
+    return len(with_row) >= len(rows.members) or services.is_row_quorum(rows, with_row)
 
 
 def is_majority(services: Services, rows: RingLocation, taken: Collection[UpdateTarget]) -> bool:

@@ -24,7 +24,7 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import ConditionalWrite, WriteAttempt, is_conditional
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
-from objstore.proxy.consistency.row_quorum import is_in_doubt, resend_row
+from objstore.proxy.consistency.row_quorum import is_in_doubt, is_on_majority, resend_row
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.lock_servers import replica_time
@@ -33,6 +33,7 @@ from objstore.proxy.policy_types.table import reader_of, writer_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.shards.routing import ShardRouter, shard_of
+from objstore.proxy.write.batched_write import BatchablePlan
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import (
     ATTEMPTS,
@@ -53,6 +54,7 @@ from objstore.proxy.write.update_targets import (
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import ReplicaTimes
+from objstore.wire.container_update import UNSHARDED
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, of_policy
@@ -195,7 +197,10 @@ class ObjectChanges:
         # The ranges may have changed during the write, so the shard is taken from the requests that were sent.
         shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
         rows, routing = self._row_place(change, shard)
-        if not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
+        if write.row_replicas is not None:
+            if is_on_majority(services, rows, write.row_replicas):
+                return True
+        elif not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
             return True
         headers = [*self.headers(change, WriteAttempt(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
@@ -248,6 +253,8 @@ class ObjectChanges:
                 self._add_queue(found, queue, servers, replicated)
             return [BackendRequest(method, place.path, headers, body) for headers in found]
 
+        if change.policy_index in self._services.batched_policies and change.container.sharding_state in UNSHARDED:
+            return BatchablePlan(requests, method, common, obj, change.policy_index, rows)
         return requests
 
     def _row_place(self, change: ObjectChange, shard: str | None) -> tuple[RingLocation, Headers]:

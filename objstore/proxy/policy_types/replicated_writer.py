@@ -5,8 +5,11 @@ consistency/write_quorum.py explains the rules by which the responses to each me
 
 from __future__ import annotations
 
+from objstore.http.client.api import LAST_CHUNK
+from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.policy_types.interface import Planner
 from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.batched_write import BatchablePlan, BatchedWrite
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.update_targets import Headers, RequestPlan
 from objstore.proxy.write.upload import StreamedUpload, new_boundary
@@ -25,12 +28,11 @@ class ReplicatedWriter:
         self._use_replication = use_replication
 
     def put(self, planner: Planner, headers: Headers, body: bytes, etag: str, order: WriteOrder) -> ReplicatedWrite:
-        if body:
-            framing = ("Content-Length", str(len(body)))
-        else:
-            framing, body = ("Transfer-Encoding", "chunked"), b"0\r\n\r\n"
+        framing = ("Content-Length", str(len(body))) if body else ("Transfer-Encoding", "chunked")
         # The ETag makes every server verify the body before storing it.
-        return self.send(planner([*headers, ("Etag", etag), framing], body), order)
+        plan = planner([*headers, ("Etag", etag), framing], body or LAST_CHUNK)
+        candidates = self._place.writing(is_strong=order is WriteOrder.PROMISED)
+        return self._run(candidates, plan, order, {"counts_newer_as_stored": True}, body)
 
     def upload(
         self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
@@ -47,7 +49,18 @@ class ReplicatedWriter:
         place = self._place
         candidates = place.order.deleting(place.ring, place.partition)
         rules = {"counts_404_as_deleted": True, "counts_newer_as_stored": True}
-        return self._services.run_write(candidates, place, plan, self._use_replication, order, **rules)
+        return self._run(candidates, plan, order, rules, None)
+
+    def _run(
+        self, whom: WriteCandidates, plan: RequestPlan, order: WriteOrder, rules: dict[str, bool], body: bytes | None
+    ) -> ReplicatedWrite:
+        """Sends a small PUT, or a DELETE if `body` is None. It travels in batches if its plan allows that."""
+        services, place, use_replication = self._services, self._place, self._use_replication
+        if not isinstance(plan, BatchablePlan):
+            return services.run_write(whom, place, plan, use_replication, order, **rules)
+        write = services.ordered_write(place, plan, use_replication, order, rules)
+        BatchedWrite(services, place, plan, use_replication).run(write, whom, order, body)
+        return write
 
     def send(self, plan: RequestPlan, order: WriteOrder, *, ignores_404_after_success: bool = False) -> ReplicatedWrite:
         """Sends a complete PUT or POST. For ignores_404_after_success, see WriteQuorum."""

@@ -29,11 +29,12 @@ from objstore.consistency.joint_quorum import ReplicaSlots
 from objstore.consistency.write_quorum import WriteQuorum
 from objstore.core.http.headers import LATER
 from objstore.http.client.api import PeerBroken, ResponseHead
+from objstore.http.client.write_channels import RecordCall
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendCaller, BackendExchange
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import WriteCandidates
-from objstore.proxy.write.slots import WriteSlots
+from objstore.proxy.write.slots import NO_RECORDS, Records, WriteSlots
 from objstore.proxy.write.states import (
     DECIDED,
     SERVED,
@@ -101,6 +102,8 @@ class ReplicatedWrite:
         """The 100 Continue responses."""
         self.stored: dict[int, ReplicaLocation] = {}
         """The replicas that have applied the write, by slot."""
+        self.row_replicas: list[ReplicaLocation] | None = None
+        """The container's replicas that have the row, if the proxy has sent it (batched_write.py)."""
         self._ready: dict[int, BackendExchange] = {}
         self._in_sync = InSyncReplicas(seats)
         self._counted_slots: dict[int, int] = {}
@@ -144,19 +147,26 @@ class ReplicatedWrite:
         """Returns the first response with this status, whose headers and body the client gets."""
         return next((reply for reply in self.replies if reply.status == status), None)
 
-    def run(self, whom: WriteCandidates, *, can_be_dated_again: bool = False) -> int:
+    def run(self, whom: WriteCandidates, *, can_be_dated_again: bool = False, records: Records = NO_RECORDS) -> int:
         """Sends the write and returns its status.
 
         can_be_dated_again: The write will be retried with a new timestamp after a conflict. It is then not sent to
         replicas that are unlikely to respond, because it could not be aborted without their response.
         """
         self._can_be_retried = can_be_dated_again
-        self.replicas.start(whom)
+        self.replicas.start(whom, records=records)
         self._gather(self._progress, self.times.answer_s)
         self.replicas.give_up("no response")
-        if len(self.stored) < self.replicas.count or self.seats is not None:
+        has_stored_record = any(node in records and records[node].status for node in self.stored.values())
+        if (len(self.stored) < self.replicas.count or self.seats is not None) and not has_stored_record:
             self.pass_rows_on(self.served(), [slot for slot in self.stored if slot < self.replicas.count])
         return self.status
+
+    def finish_with(self, records: Sequence[tuple[ReplicaLocation, RecordCall]]) -> None:
+        """Replaces run() if the replica of every slot has already applied the write as a record."""
+        for slot, (node, call) in enumerate(records):
+            assert call.status is not None
+            self._accept(slot, node, WriteReply(slot, call.status, call.headers, b"", node.index is not None, node.id))
 
     def open(self, whom: WriteCandidates, *, needs_footers: bool = False) -> bool:
         """Sends the request heads, and returns True if a quorum is waiting for the body.
@@ -285,16 +295,17 @@ class ReplicatedWrite:
             return replicas.refused(exchange, head.status)
         is_primary = exchange.node.index is not None and exchange.node.shares is None
         reply = WriteReply(_slot_of(exchange), head.status, head.headers, body, is_primary, exchange.node.id)
-        self.replies.append(reply)
         if head.status == HTTPStatus.CONFLICT and is_primary and self._can_be_retried:
             replicas.skip_error_limited()
-        is_stored = is_success(head.status)
-        replicas.happened(slot, SlotEvent.STORED if is_stored else SlotEvent.DECLINED)
-        if reply.slot < replicas.count:
-            self._count(exchange.node, reply)
-            if is_stored:
-                self.stored[slot] = exchange.node
-        return None
+        replicas.happened(slot, SlotEvent.STORED if is_success(head.status) else SlotEvent.DECLINED)
+        return self._accept(slot, exchange.node, reply)
+
+    def _accept(self, slot: int, node: ReplicaLocation, reply: WriteReply) -> None:
+        self.replies.append(reply)
+        if reply.slot < self.replicas.count:
+            self._count(node, reply)
+            if is_success(reply.status):
+                self.stored[slot] = node
 
     def _count(self, node: ReplicaLocation, reply: WriteReply) -> None:
         seat, slot = node.index, reply.slot

@@ -8,10 +8,11 @@ decides so. Error-limited replicas are a last resort, used when the caller canno
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 
 from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.write_channels import RecordCall
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import WriteCandidates
@@ -19,6 +20,11 @@ from objstore.proxy.write.states import TABLE, SlotEvent, SlotState
 from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
+from objstore.wire.write_batches import DECLINED
+
+Records = Mapping[ReplicaLocation, RecordCall]
+"""The replicas to which a write is already under way as a record (batched_write.py)."""
+NO_RECORDS: Records = {}
 
 
 class WriteSlots:
@@ -51,11 +57,16 @@ class WriteSlots:
         self._error_limited: Iterable[ReplicaLocation] = ()
         self._interim = False
 
-    def start(self, whom: WriteCandidates, *, interim: bool = False) -> None:
+    def start(self, whom: WriteCandidates, *, interim: bool = False, records: Records = NO_RECORDS) -> None:
         """Connects and sends the requests. With interim, an exchange completes at its 100 Continue."""
         self._handoffs, self._error_limited, self._interim = whom.handoffs, whom.doubtful, interim
         self._states = [SlotState.VACANT] * self.count + [SlotState.PINNED] * (len(whom.slots) - self.count)
-        reached = [self._connect(slot, node) for slot, node in enumerate(whom.slots)]
+        reached = [
+            self._adopt(slot, node, call)
+            if node is not None and (call := records.get(node)) is not None and call.status != DECLINED
+            else self._connect(slot, node)
+            for slot, node in enumerate(whom.slots)
+        ]
         self.requests = self._plan([None if exchange is None else exchange.node for exchange in reached[: self.count]])
         for exchange in reached:
             if exchange is not None:
@@ -155,6 +166,10 @@ class WriteSlots:
         exchange = self._connect(slot, node)
         if exchange is not None:
             self._send(exchange)
+
+    def _adopt(self, slot: int, node: ReplicaLocation, call: RecordCall) -> BackendExchange:
+        self.happened(slot, SlotEvent.REACHED)
+        return self._caller.adopt(node, call, slot=slot, use_replication=self._use_replication)
 
     def _connect(self, slot: int, node: ReplicaLocation | None) -> BackendExchange | None:
         """Connects to the replica, or to the next handoff if `node` is None or unreachable."""

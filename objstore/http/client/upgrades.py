@@ -1,0 +1,88 @@
+"""Upgraded connections (RFC 9110, 7.8), of which a pool has at most one to each server and all callers share it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Generic, Protocol, TypeVar
+
+from objstore.http.client.connection import Address, PeerConnection
+from objstore.http.client.errors import PeerError
+from objstore.http.transport.stream import PeerStream
+from objstore.runtime import green
+from objstore.runtime.green import monotonic
+
+IDLE_S = 20.0
+"""The idle timeout of a connection, which is shorter than the servers' keep-alive timeout."""
+RETRY_S = 600.0
+"""The delay before another upgrade attempt to a server that lacks the protocol."""
+AGAIN_S = 1.0
+"""The delay before another upgrade attempt to a server that was unreachable."""
+
+
+class _Closable(Protocol):
+    def close(self) -> None: ...
+
+
+Shared = TypeVar("Shared", bound=_Closable)
+
+
+class UpgradedConnections(Generic[Shared]):
+    """The connections of one protocol, which are opened in the background when they are first needed.
+
+    adopt: Takes an upgraded stream, and a function to call when the connection must not be handed out any more.
+    """
+
+    def __init__(
+        self,
+        connect: Callable[[str, int, float], PeerConnection],
+        method: str,
+        protocol: str,
+        adopt: Callable[[PeerStream, Callable[[Shared], None]], Shared],
+    ) -> None:
+        self._connect = connect
+        self._method = method
+        self._protocol = protocol
+        self._adopt = adopt
+        self._open: dict[Address, Shared] = {}
+        self._opening: dict[Address, green.Task] = {}
+        self._not_before_s: dict[Address, float] = {}
+
+    def get(self, address: Address, timeout_s: float) -> Shared | None:
+        """Returns the connection to a server, or None if there is none yet. timeout_s applies to opening one."""
+        found = self._open.get(address)
+        if found is None and address not in self._opening and self._not_before_s.get(address, 0.0) <= monotonic():
+            self._opening[address] = green.spawn(self._try_to_open, address, timeout_s)
+        return found
+
+    def _try_to_open(self, address: Address, timeout_s: float) -> None:
+        pause_s = AGAIN_S
+        try:
+            stream = self._upgrade(address, timeout_s)
+            if stream is not None:
+                self._open[address] = self._adopt(stream, partial(self._forget, address))
+                return
+            pause_s = RETRY_S
+        except PeerError:
+            pass  # The request over HTTP will fail as well, and its caller reports the error.
+        finally:
+            del self._opening[address]
+        self._not_before_s[address] = monotonic() + pause_s
+
+    def _upgrade(self, address: Address, timeout_s: float) -> PeerStream | None:
+        connection = self._connect(*address, timeout_s)
+        try:
+            return connection.switch_protocols(self._method, self._protocol, timeout_s)
+        except BaseException:
+            connection.close()
+            raise
+
+    def _forget(self, address: Address, shared: Shared) -> None:
+        if self._open.get(address) is shared:
+            del self._open[address]
+
+    def close(self) -> None:
+        for task in list(self._opening.values()):
+            task.kill()
+        for shared in list(self._open.values()):
+            shared.close()

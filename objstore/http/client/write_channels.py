@@ -1,0 +1,305 @@
+"""The caller's side of write channels (wire/write_batches.py). All writes of a process share one to each server.
+
+The records that are submitted during one iteration of the hub leave in one frame for each server, so a single record is
+sent without a timer. A lane has one batch in flight. Records that arrive meanwhile form its next batch, so batches grow
+with the load and with the time that a drive takes to sync.
+
+A write uses HTTP while the channel does not exist yet, if the server lacks the protocol, and while its lane is stalled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Any
+
+from objstore.http.client.connection import PeerConnection, ResponseSource
+from objstore.http.client.errors import PeerBroken
+from objstore.http.client.upgrades import IDLE_S, UpgradedConnections
+from objstore.http.protocol.head import ResponseHead
+from objstore.http.transport.queued_sender import QueuedSender
+from objstore.http.transport.stream import PeerStream, PlainStream
+from objstore.runtime import green
+from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
+from objstore.runtime.green import monotonic
+from objstore.wire.write_batches import (
+    DECLINED,
+    METHOD,
+    PROTOCOL,
+    BadFrame,
+    FrameScanner,
+    lane_item,
+    record_item,
+    request_frame,
+)
+
+STALLED_S = 1.0
+"""A lane whose batch has been in flight for this long takes no further records. Neither does a channel on which nothing
+has arrived during that time, because the kernel's retransmissions can stall it for minutes after a network
+partition."""
+CONFIRM_S = 0.2
+"""The longest time for which confirmations wait for a frame with records."""
+BATCH_BYTES = 1 << 20
+"""A batch ends with the record that takes it beyond this size, and so does a frame with its last batch."""
+_RECEIVE_BYTES = 65536
+_NO_HEADERS: dict[str, str] = {}
+
+
+class RecordCall:
+    """One record on its way to one server.
+
+    status: None until the result arrives. It is DECLINED also if the channel has broken.
+    on_result: Is called in the hub when the result has arrived.
+    """
+
+    __slots__ = ("status", "headers", "on_result", "channel", "lane", "id", "item", "body")
+
+    def __init__(self, channel: WriteChannel, lane: _Lane, record_id: int, fields: str, body: bytes) -> None:
+        self.status: int | None = None
+        self.headers = _NO_HEADERS
+        self.on_result: Callable[[RecordCall], None] | None = None
+        self.channel = channel
+        self.lane = lane
+        self.id = record_id
+        self.item = record_item(record_id, len(body), fields)
+        self.body = body
+
+
+class _Lane:
+    """The records of one lane. `in_flight` counts those that were sent at `sent_s` and have no result yet."""
+
+    __slots__ = ("name", "waiting", "in_flight", "sent_s")
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.waiting: list[RecordCall] = []
+        self.in_flight = 0
+        self.sent_s = 0.0
+
+
+class WriteChannels:
+    """The write channels of one pool."""
+
+    def __init__(self, connect: Callable[[str, int, float], PeerConnection]) -> None:
+        self._channels = UpgradedConnections(connect, METHOD, PROTOCOL, partial(WriteChannel, self._flush_soon))
+        self._due: dict[WriteChannel, None] = {}
+        self.get = self._channels.get
+        self.close = self._channels.close
+
+    def _flush_soon(self, channel: WriteChannel) -> None:
+        if not self._due:
+            green.call_after(0, self._flush)
+        self._due[channel] = None
+
+    def _flush(self) -> None:
+        due, self._due = self._due, {}
+        for channel in due:
+            channel.flush()
+
+
+class WriteChannel:
+    """One connection. The hub calls switch() and throw()."""
+
+    def __init__(
+        self, flush_soon: Callable[[WriteChannel], None], stream: PeerStream, forget: Callable[[WriteChannel], None]
+    ) -> None:
+        self._flush_soon = flush_soon
+        self._stream = stream
+        self._forget = forget
+        self._sender = QueuedSender(stream, IDLE_S, self.close)
+        self._scanner = FrameScanner()
+        self._lanes: dict[str, _Lane] = {}
+        self._calls: dict[int, RecordCall] = {}
+        self._confirmed: list[int] = []
+        self._last_id = 0
+        self._awaited_since_s = 0.0
+        self._has_confirm_timer = False
+        self._is_closed = False
+        self._listen()
+
+    def submit(self, lane_name: str, fields: str, body: bytes = b"") -> RecordCall | None:
+        """Queues a record with these encoded fields. Returns None if the write must use HTTP."""
+        lane, now_s = self._lanes.get(lane_name), monotonic()
+        if not self._calls:
+            self._awaited_since_s = now_s
+        if self._is_closed or now_s - self._awaited_since_s > STALLED_S:
+            return None
+        if lane is None:
+            lane = self._lanes[lane_name] = _Lane(lane_name)
+            self._flush_soon(self)
+        elif lane.in_flight and now_s - lane.sent_s > STALLED_S:
+            return None
+        self._last_id += 1
+        call = self._calls[self._last_id] = RecordCall(self, lane, self._last_id, fields, body)
+        lane.waiting.append(call)
+        return call
+
+    def confirm(self, call: RecordCall) -> None:
+        """Tells the server that the row of an object's record is safe."""
+        self._confirmed.append(call.id)
+        if not self._has_confirm_timer:
+            self._has_confirm_timer = True
+            green.call_after(CONFIRM_S, self._send_confirmations)
+
+    def _send_confirmations(self) -> None:
+        self._has_confirm_timer = False
+        if self._confirmed:
+            self._send([], [])
+
+    def flush(self) -> None:
+        """Sends the next batch of every lane that has none in flight."""
+        items: list[str] = []
+        bodies: list[bytes] = []
+        frame_bytes = 0
+        for lane in [lane for lane in self._lanes.values() if not lane.in_flight]:
+            batch_bytes = 0
+            for call in lane.waiting:
+                lane.in_flight += 1
+                batch_bytes += len(call.item) + len(call.body)
+                if batch_bytes > BATCH_BYTES:
+                    break
+            batch, lane.waiting = lane.waiting[: lane.in_flight], lane.waiting[lane.in_flight :]
+            lane.sent_s = monotonic()
+            items.append(lane_item(lane.name, [call.item for call in batch]))
+            bodies += [call.body for call in batch]
+            frame_bytes += batch_bytes
+            if frame_bytes > BATCH_BYTES:
+                self._send(items, bodies)
+                items, bodies, frame_bytes = [], [], 0
+        if items:
+            self._send(items, bodies)
+
+    def _send(self, items: list[str], bodies: list[bytes]) -> None:
+        confirmed, self._confirmed = self._confirmed, []
+        if not self._is_closed:
+            self._sender.send(request_frame(confirmed, items, bodies))
+
+    def switch(self) -> None:
+        """Reads the available results and completes their calls."""
+        stream = self._stream
+        try:
+            while not self._is_closed and (data := stream.try_recv(_RECEIVE_BYTES)) is not None:
+                if not data:
+                    self.close()
+                self._awaited_since_s = monotonic()
+                for results, _ in self._scanner.feed(data):
+                    self._complete(results)
+                if len(data) < _RECEIVE_BYTES and type(stream) is PlainStream and not stream.watch.has_hung_up:
+                    break  # A short read has emptied the socket.
+        except (OSError, BadFrame, KeyError, TypeError, ValueError):
+            self.close()
+        self._listen()
+
+    def _complete(self, results: Any) -> None:
+        for record_id, status, headers in results:
+            if type(status) is not int or type(headers) is not dict:
+                raise BadFrame("a result does not consist of a status and headers")
+            "".join(headers.values())  # This raises TypeError unless all values are text.
+            call = self._calls.pop(record_id)
+            call.status, call.headers, lane = status, headers, call.lane
+            lane.in_flight -= 1
+            if not lane.in_flight:
+                if lane.waiting:
+                    self._flush_soon(self)
+                else:
+                    del self._lanes[lane.name]
+            if call.on_result is not None:
+                call.on_result(call)
+
+    def throw(self, _: BaseException) -> None:
+        """Handles the idle timeout."""
+        if self._calls and monotonic() - self._awaited_since_s < IDLE_S:
+            self._listen()
+        else:
+            self.close()
+
+    def _listen(self) -> None:
+        if not self._is_closed:
+            self._stream.watch.when_readable(self, monotonic() + IDLE_S)
+
+    def close(self) -> None:
+        if self._is_closed:
+            return
+        self._send_confirmations()
+        if self._is_closed:
+            return
+        self._is_closed = True
+        self._forget(self)
+        self._stream.watch.forget_reader()
+        self._stream.close()
+        calls, self._calls, self._lanes = self._calls, {}, {}
+        for call in calls.values():
+            # The calls are completed from the hub, because the closing green thread may have to continue.
+            green.call_after(0, partial(_decline, call))
+
+
+def _decline(call: RecordCall) -> None:
+    call.status = DECLINED
+    if call.on_result is not None:
+        call.on_result(call)
+
+
+class _Wait:
+    __slots__ = ("watch", "left")
+
+    def __init__(self, count: int) -> None:
+        self.watch = ManualWatch()
+        self.left = count
+
+    def count(self, call: RecordCall) -> None:
+        self.left -= 1
+        if not self.left:
+            self.watch.notify()
+
+
+def wait_for_results(calls: Sequence[RecordCall], timeout_s: float) -> None:
+    """Waits until all of these newly submitted calls have their results, or until the timeout."""
+    if calls:
+        wait = _Wait(len(calls))
+        count = wait.count
+        for call in calls:
+            call.on_result = count
+        wait_any_readable((wait.watch,), monotonic() + timeout_s)
+
+
+class RecordConnection:
+    """A submitted record with the interface of a PeerConnection (http/client/connection.py).
+
+    A declined record looks like an idle connection that has died, so its caller sends the HTTP request on a new one.
+    """
+
+    __slots__ = ("watch", "_call")
+
+    is_reused = True
+    has_answer_begun = False
+    is_quiet = False
+
+    def __init__(self, call: RecordCall) -> None:
+        self.watch = watch = ManualWatch()
+        self._call = call
+        call.on_result = lambda _: watch.notify()
+
+    def send_request(
+        self, method: str, target: str, headers: Iterable[tuple[str, str]], body: bytes = b"", *, timeout_s: float
+    ) -> None:
+        """Does nothing, because the record has already been submitted."""
+
+    def try_read_head(self) -> ResponseHead | None:
+        # A fruitless wait leaves a stale edge, which would end the next wait at once.
+        self.watch.is_readable = False
+        if self._call.status == DECLINED:
+            raise PeerBroken("the server has not accepted the write as a record")
+        if self._call.status is None:
+            return None
+        return ResponseHead(self._call.status, "", self._call.headers, 0, False, True)
+
+    def wait_for_head(self, deadline_s: float, others: Sequence[ResponseSource] = ()) -> bool:
+        return wait_any_readable([self.watch, *[other.watch for other in others]], deadline_s)
+
+    def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
+        return b""
+
+    def close(self) -> None:
+        """Does nothing, because other records continue to use the channel."""
+
+    release = abort = close

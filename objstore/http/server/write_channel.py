@@ -1,0 +1,155 @@
+"""The server's side of a write channel (wire/write_batches.py): it parses frames, queues records and sends results.
+
+Each lane has one queue, which all connections of the process share. One green thread commits everything that is in the
+queue, and then whatever has arrived meanwhile. A slow lane therefore delays no other.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from objstore.http.status import HTTPStatus, status_line
+from objstore.http.transport.queued_sender import QueuedSender
+from objstore.http.wsgi.environ import Recorder
+from objstore.runtime import green
+from objstore.wire.write_batches import DECLINED, BadFrame, FrameScanner, response_frame
+
+QUEUED_MAX = 1024
+"""The number of records that may wait in one lane. Further ones are declined."""
+_NO_HEADERS: Mapping[str, str] = {}
+
+
+class Record:
+    """One received record. The function that commits it sets `method`, `status` and `headers`.
+
+    is_held: Whether the server awaits the caller's confirmation. Whoever sets it must call release() in the end.
+    """
+
+    __slots__ = ("channel", "id", "fields", "body", "received_s", "method", "status", "headers", "is_held")
+
+    def __init__(self, channel: ServedChannel, record_id: int, fields: Any, body: bytes, received_s: float) -> None:
+        self.channel = channel
+        self.id = record_id
+        self.fields = fields
+        self.body = body
+        self.received_s = received_s
+        self.method = "PUT"
+        self.status = DECLINED
+        self.headers = _NO_HEADERS
+        self.is_held = False
+
+    @property
+    def is_confirmed(self) -> bool:
+        return self.id not in self.channel.unconfirmed
+
+    def release(self) -> None:
+        self.channel.unconfirmed.discard(self.id)
+
+
+Commit = Callable[[str, list[Record]], None]
+"""Takes a lane and its records, and returns when those that it has not declined are durable."""
+
+
+class Lanes:
+    """The lanes of one server. It is also the body of the 101 response with which a handler accepts the protocol."""
+
+    def __init__(self, commit: Commit, logger: logging.Logger) -> None:
+        self._commit = commit
+        self._logger = logger
+        self._queues: dict[str, list[Record]] = {}
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(())
+
+    def submit(self, lane: str, records: list[Record]) -> None:
+        queue = self._queues.get(lane)
+        if queue is None:
+            self._queues[lane] = records
+            green.spawn(self._run, lane)
+        elif len(queue) < QUEUED_MAX:
+            queue += records
+        else:
+            _respond(records)
+
+    def _run(self, lane: str) -> None:
+        try:
+            while records := self._queues[lane]:
+                self._queues[lane] = []
+                try:
+                    self._commit(lane, records)
+                except Exception:  # The boundary of a batch.
+                    self._logger.exception("lane=%r: unexpected error", lane)
+                    for record in records:
+                        record.status = HTTPStatus.INTERNAL_SERVER_ERROR
+                _respond(records)
+        finally:
+            del self._queues[lane]
+
+
+def _respond(records: list[Record]) -> None:
+    by_channel: dict[ServedChannel, list[Record]] = {}
+    for record in records:
+        by_channel.setdefault(record.channel, []).append(record)
+    for channel, own in by_channel.items():
+        channel.respond(own)
+
+
+class ServedChannel:
+    """One connection.
+
+    unconfirmed: The ids of the records that are in progress or held, and that the caller has not confirmed.
+    note: Receives each record as a request, for the server's metrics.
+    """
+
+    __slots__ = ("unconfirmed", "is_closed", "_lanes", "_sender", "_note", "_scanner")
+
+    def __init__(self, lanes: Lanes, sender: QueuedSender, note: Recorder | None) -> None:
+        self.unconfirmed: set[int] = set()
+        self.is_closed = False
+        self._lanes = lanes
+        self._sender = sender
+        self._note = note
+        self._scanner = FrameScanner()
+
+    def feed(self, data: bytes, *, is_draining: bool) -> None:
+        """Handles received bytes. A draining server declines all records. Raises BadFrame."""
+        for head, bodies in self._scanner.feed(data):
+            for lane, records in self._parse(head, bodies):
+                if is_draining:
+                    self.respond(records)
+                else:
+                    self.unconfirmed.update([record.id for record in records])
+                    self._lanes.submit(lane, records)
+
+    def _parse(self, head: Any, bodies: bytes) -> list[tuple[str, list[Record]]]:
+        found, end, now_s = [], 0, green.monotonic()
+        try:
+            confirmed, lanes = head
+            self.unconfirmed.difference_update(confirmed)
+            for lane, items in lanes:
+                records = []
+                for record_id, size, fields in items:
+                    start, end = end, end + size
+                    if size < 0 or type(record_id) is not int or type(lane) is not str:
+                        raise ValueError
+                    records.append(Record(self, record_id, fields, bodies[start:end], now_s))
+                found.append((lane, records))
+        except (TypeError, ValueError):
+            raise BadFrame("the head of a frame does not have the form of a batch") from None
+        if end != len(bodies):
+            raise BadFrame(f"a frame has {len(bodies)} bytes of bodies, but its records have {end}")
+        return found
+
+    def respond(self, records: list[Record]) -> None:
+        if not self.is_closed:
+            self._sender.send(response_frame([(record.id, record.status, record.headers) for record in records]))
+        note, now_s = self._note, green.monotonic()
+        for record in records:
+            if note is not None and record.status != DECLINED:
+                line = status_line(record.status)
+                note((record.method, line, True, len(record.body), 0, record.received_s, now_s, now_s))
+            if not record.is_held:
+                self.unconfirmed.discard(record.id)
+            record.body = b""

@@ -1,0 +1,46 @@
+"""Sends messages on a stream that many green threads share, without ever making one of them wait."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from objstore.http.transport.stream import PlainStream, Stream
+from objstore.runtime import green
+
+
+class QueuedSender:
+    """Sends each message whole and in order. A green thread sends whatever the kernel does not accept at once.
+
+    timeout_s: The longest wait for the peer to accept more data.
+    on_failure: Is called if the peer is gone or has stopped reading. It must not block.
+    """
+
+    __slots__ = ("_stream", "_timeout_s", "_on_failure", "_queue")
+
+    def __init__(self, stream: Stream, timeout_s: float, on_failure: Callable[[], None]) -> None:
+        self._stream = stream
+        self._timeout_s = timeout_s
+        self._on_failure = on_failure
+        self._queue: list[bytes] = []
+
+    def send(self, message: bytes) -> None:
+        if self._queue:
+            self._queue.append(message)
+            return
+        try:
+            # TLS can accept a message and still keep some of it in its own buffer.
+            sent = self._stream.try_send(message) if type(self._stream) is PlainStream else 0
+        except OSError:
+            self._on_failure()
+            return
+        if sent < len(message):
+            self._queue.append(message[sent:])
+            green.spawn(self._send_queue)
+
+    def _send_queue(self) -> None:
+        try:
+            while self._queue:
+                self._stream.send(self._queue[0], self._timeout_s)
+                del self._queue[0]
+        except (OSError, green.TimedOut):
+            self._on_failure()

@@ -1,0 +1,117 @@
+"""Commits the records of write batches (wire/write_records.py): many small PUTs and DELETEs with one sync.
+
+A record is stored only in the ordinary case, in which it is later than every stored change of its name and needs no
+update of the expiry queue. The server declines every other record, and also one that fails before it is written. The
+caller then sends the HTTP request, so conflicts, late writes and errors have one implementation (put.py, delete.py).
+"""
+
+from __future__ import annotations
+
+from objstore.core.errors import DomainError
+from objstore.http.server.write_channel import Record
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import status_of
+from objstore.object.context import ObjectContext
+from objstore.object.updates.held_rows import HeldRow, HeldRows
+from objstore.runtime.checksum import crc32c
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, StoredObject
+from objstore.wire.consistency.times import STALE_HEADERS
+from objstore.wire.object_change import cleans_queue, if_delete_at
+from objstore.wire.object_lock import is_unchecked
+from objstore.wire.write_batches import DECLINED
+from objstore.wire.write_records import ObjectRecord
+
+_Write = tuple[Record, ObjectRecord, ObjectAddress]
+_MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
+
+
+class RecordWrites:
+    def __init__(self, context: ObjectContext, held: HeldRows) -> None:
+        self._context = context
+        self._held = held
+
+    def commit(self, lane: str, records: list[Record]) -> None:
+        """Commits the records of one drive and policy, and sets their results."""
+        context = self._context
+        device, _, policy = lane.partition("/")
+        change = context.changes.change(device)
+        try:
+            policy_index = context.policy_of(policy)
+            writes = [write for record in records if (write := self._parse(device, policy_index, record))]
+            if not writes:
+                return
+            change.begin()
+        except (DomainError, OSError):
+            return
+        try:
+            context.threads.run_short(device, self._commit, device, policy_index, writes)
+        except BaseException as error:
+            written = [record for record in records if record.status != DECLINED]
+            change.end(has_failed=bool(written))
+            if not isinstance(error, (DomainError, OSError)):
+                raise
+            for record in written:
+                record.status = status_of(error) or HTTPStatus.INTERNAL_SERVER_ERROR
+            if written:
+                context.logger.error("device=%s records=%d: a batch failed: %s", device, len(written), error)
+            return
+        rows = []
+        for record, parsed, address in writes:
+            if record.status != DECLINED:
+                record.headers = {**record.headers, **context.primaries(address)}
+                rows.append(HeldRow(record, parsed, len(record.body)))
+        self._held.hold(change, device, policy_index, rows)
+
+    def _parse(self, device: str, policy_index: int, record: Record) -> _Write | None:
+        """Returns None for a record that is malformed, or whose body was damaged in transit."""
+        try:
+            parsed = ObjectRecord.parse(device, record.fields)
+        except _MALFORMED:
+            return None
+        partition, headers = parsed.path.partition, parsed.headers
+        if not (partition.isascii() and partition.isdigit()):
+            return None
+        if parsed.crc is None:
+            record.method = "DELETE"
+        elif parsed.crc != crc32c(record.body) or not (headers.get(CONTENT_TYPE) and headers.get(ETAG)):
+            return None
+        return record, parsed, self._context.address(parsed.path, policy_index)
+
+    def _commit(self, device: str, policy_index: int, writes: list[_Write]) -> None:
+        """Runs in a thread of the drive. The statuses that it sets are valid only if it returns."""
+        context = self._context
+        # The sync state is read first, as in ObjectContext.sync_headers().
+        state = context.votes[policy_index].ballot(device)
+        with context.engines[policy_index].batch(device, policy_index) as batch:
+            for record, parsed, address in writes:
+                try:
+                    record.status = self._write(batch, address, parsed, record.body)
+                except DomainError:
+                    continue
+                if state is not None and address.partition not in state.partitions:
+                    record.headers = STALE_HEADERS
+
+    def _write(self, batch: Batch, address: ObjectAddress, parsed: ObjectRecord, body: bytes) -> int:
+        stored, headers = batch.stat(address), parsed.headers
+        if stored.timestamp is not None and stored.timestamp >= parsed.timestamp:
+            return DECLINED
+        if not _agrees_with_expiry(stored, headers):
+            return DECLINED
+        if parsed.crc is not None:
+            kept = self._context.record_headers_to_store(headers)
+            batch.store(address, body, parsed.crc, parsed.timestamp, kept, order=parsed.order)
+            return HTTPStatus.CREATED
+        if not isinstance(stored, Absent) and is_unchecked(headers.get, stored.headers):
+            return DECLINED
+        batch.delete(address, parsed.timestamp, order=parsed.order)
+        return HTTPStatus.NOT_FOUND if isinstance(stored, Absent) else HTTPStatus.NO_CONTENT
+
+
+def _agrees_with_expiry(stored: StoredObject | Absent, headers: dict[str, str]) -> bool:
+    """Returns whether the object does not expire, or the record is the expirer's DELETE for its expiry time.
+
+    Raises BadRequest.
+    """
+    delete_at_s = None if isinstance(stored, Absent) else stored.delete_at_s
+    return delete_at_s == if_delete_at(headers.get) and (delete_at_s is None or not cleans_queue(headers.get))

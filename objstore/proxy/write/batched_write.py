@@ -1,0 +1,146 @@
+"""Sends a small PUT or DELETE as records of write batches, first to the object's replicas and then to the container's.
+
+A record is only another form of the request for one replica (wire/write_records.py), so the same rules decide the
+write. If every replica stores its record promptly, that is all. Otherwise ReplicatedWrite continues with the records
+that are under way, and sends HTTP requests to handoffs and to the replicas that have declined.
+
+An object server sends no row for a record. If any replica has stored one, the proxy sends the row to all replicas of
+the container. It leaves those that do not take it to an object server, which delivers the row or keeps it for the
+updater. The proxy then confirms the row to the object servers, which hold it in case the proxy fails
+(object/updates/held_rows.py). See doc/decisions/0040-write-batches.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from urllib.parse import unquote
+
+from objstore.consistency.write_quorum import is_done
+from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.row_quorum import repeat_for_row
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.checksum import crc32c
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.write_batches import DECLINED
+from objstore.wire.write_records import object_fields, record_headers, row_fields
+
+PROMPT_S = 0.1
+"""The time that all replicas get to store their records, before the timeouts of ReplicatedWrite begin."""
+_NOT_REPEATED = frozenset({"Content-Length", "Transfer-Encoding", "Etag", *[order.value for order in WriteOrder]})
+
+
+@dataclass(slots=True)
+class BatchablePlan:
+    """The RequestPlan of a PUT or DELETE that may travel as records.
+
+    headers: The headers that all replicas get, of which X-Timestamp is the first.
+    name: The object's name in its container.
+    rows: The location of the container.
+    """
+
+    requests: RequestPlan
+    method: str
+    headers: Headers
+    name: str
+    policy_index: int
+    rows: RingLocation
+
+    def __call__(self, servers: Servers) -> Sequence[BackendRequest]:
+        return self.requests(servers)
+
+
+class BatchedWrite:
+    """One attempt of a write."""
+
+    __slots__ = ("_services", "_place", "_plan", "_use_replication")
+
+    def __init__(self, services: Services, place: RingLocation, plan: BatchablePlan, use_replication: bool) -> None:
+        self._services = services
+        self._place = place
+        self._plan = plan
+        self._use_replication = use_replication
+
+    def run(self, write: ReplicatedWrite, whom: WriteCandidates, order: WriteOrder, body: bytes | None) -> None:
+        """Runs the write, with records where that is possible. `body` is None for a DELETE."""
+        plan, can_be_retried = self._plan, order is WriteOrder.LAST
+        headers, timestamp = record_headers(plan.headers), plan.headers[0][1]
+        is_limited = self._services.errors.is_limited
+        row_channels = self._channels([node for node in plan.rows.members if not is_limited(node)])
+        channels = self._channels(whom.slots)
+        if headers is None or not row_channels or not channels:
+            write.run(whom, can_be_dated_again=can_be_retried)
+            return
+        crc = None if body is None else crc32c(body)
+        fields = object_fields(unquote(self._place.path, "latin-1"), timestamp, order, crc, headers)
+        sent = [
+            (node, call)
+            for node, channel in channels
+            if (call := channel.submit(f"{node.name}/{plan.policy_index}", fields, body or b"")) is not None
+        ]
+        calls = [call for _, call in sent]
+        wait_for_results(calls, PROMPT_S)
+        stored = self._stored(sent)
+        if len(stored) == len(whom.slots) == write.replicas.count:
+            write.finish_with(sent)
+        else:
+            write.run(whom, can_be_dated_again=can_be_retried, records=dict(sent))
+            stored = self._stored(sent)
+        if stored:
+            row = row_fields(plan.name, timestamp, plan.policy_index, None if body is None else len(body), headers)
+            write.row_replicas = self._send_row(row_channels, row)
+            if self._complete_row(write.row_replicas, stored, headers.get("etag", "")):
+                for call in calls:
+                    if call.status != DECLINED:
+                        call.channel.confirm(call)
+
+    def _channels(self, nodes: Sequence[ReplicaLocation | None]) -> list[tuple[ReplicaLocation, WriteChannel]]:
+        """Returns the replicas whose servers have an open channel, each with its channel."""
+        channel_to, timeout_s = self._services.caller.pool.write_channel, self._place.settings.conn_timeout
+        return [
+            (node, channel)
+            for node in nodes
+            if node is not None
+            and (channel := channel_to(node.replication_address if self._use_replication else node.address, timeout_s))
+        ]
+
+    def _stored(self, sent: list[tuple[ReplicaLocation, RecordCall]]) -> list[ReplicaLocation]:
+        method = self._plan.method
+        return [node for node, call in sent if call.status and is_done(method, call.status)]
+
+    def _send_row(self, channels: list[tuple[ReplicaLocation, WriteChannel]], fields: str) -> list[ReplicaLocation]:
+        """Sends the row, and returns the replicas of the container that have stored it in time."""
+        rows = self._plan.rows
+        path = unquote(rows.path, "latin-1")
+        sent = [(node, call) for node, channel in channels if (call := channel.submit(f"/{node.name}{path}", fields))]
+        wait_for_results([call for _, call in sent], rows.settings.lend_timeout)
+        for node, call in sent:
+            if call.status is None:
+                self._services.faults.silent(node)
+        return [node for node, call in sent if call.status == HTTPStatus.CREATED]
+
+    def _complete_row(self, with_row: list[ReplicaLocation], stored: list[ReplicaLocation], etag: str) -> bool:
+        """Has an object server send the row to the replicas that lack it, and adds those that take it to `with_row`.
+
+        Returns whether the row is safe, because each replica has it or the object server has kept it for its updater.
+        """
+        plan, members = self._plan, self._plan.rows.members
+        if len(with_row) == len(members):
+            return True
+        headers = [item for item in plan.headers if item[0] not in _NOT_REPEATED]
+        request = BackendRequest(plan.method, self._place.path, headers)
+        missing = [node for node in members if node not in with_row]
+        for node in stored:
+            reached = repeat_for_row(
+                self._services, self._place, node, request, etag, plan.rows, missing, self._use_replication
+            )
+            if reached is not None:
+                with_row += reached
+                return True
+        return False

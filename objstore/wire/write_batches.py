@@ -1,0 +1,99 @@
+"""Batches of small writes, from a proxy or a daemon (>) to an object or container server (<).
+
+The batches travel as frames on an upgraded connection, the write channel. A server without the protocol responds with
+another status than 101, and the caller then uses HTTP.
+
+    > WRITES / HTTP/1.1, with Upgrade: objstore-writes/1
+    < 101
+
+A frame consists of two little-endian 32-bit lengths, a JSON head, and the bodies of its records in order:
+
+    > [[confirmed id, …], [[lane, [[id, body size, fields], …]], …]]
+    < [[id, status, headers], …]
+
+A lane names what its records are committed to: a drive for objects, and a database for rows (write_records.py). The
+caller numbers its records, and has at most one batch in flight in each lane. Results of different lanes return in any
+order. The status DECLINED means that nothing was stored, and that the caller must send the write as an HTTP request.
+
+An object server sends no container update for a record. The caller delivers the row and then confirms the record's id.
+The server stores the row as an async pending if the confirmation does not arrive.
+"""
+
+from __future__ import annotations
+
+import json
+import struct
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+METHOD = "WRITES"
+PROTOCOL = "objstore-writes/1"
+DECLINED = 0
+FRAME_BYTES_MAX = 16 << 20
+"""The largest frame that either side accepts."""
+
+Result = tuple[int, int, Mapping[str, str]]
+"""The id of a record, its status and its response headers."""
+
+_LENGTHS = struct.Struct("<II")
+to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+_from_json = json.JSONDecoder().raw_decode
+
+
+class BadFrame(Exception):
+    """A frame is too long or malformed. The connection cannot continue."""
+
+
+def record_item(record_id: int, body_bytes: int, fields_json: str) -> str:
+    return f"[{record_id},{body_bytes},{fields_json}]"
+
+
+def lane_item(lane: str, record_items: Iterable[str]) -> str:
+    return f"[{to_json(lane)},[{','.join(record_items)}]]"
+
+
+def request_frame(confirmed: Iterable[int], lane_items: Iterable[str], bodies: Sequence[bytes]) -> bytes:
+    head = f"[[{','.join(map(str, confirmed))}],[{','.join(lane_items)}]]".encode("ascii")
+    return b"".join([_LENGTHS.pack(len(head), sum(map(len, bodies))), head, *bodies])
+
+
+def response_frame(results: Sequence[Result]) -> bytes:
+    head = to_json(results).encode("ascii")
+    return _LENGTHS.pack(len(head), 0) + head
+
+
+class FrameScanner:
+    """Splits received bytes into frames."""
+
+    __slots__ = ("_pieces", "_missing_bytes")
+
+    def __init__(self) -> None:
+        self._pieces: list[bytes] = []
+        self._missing_bytes = 0
+
+    def feed(self, data: bytes) -> list[tuple[Any, bytes]]:
+        """Returns the parsed head and the bodies of each frame that this data completes. Raises BadFrame."""
+        if self._pieces:
+            self._pieces.append(data)
+            self._missing_bytes -= len(data)
+            if self._missing_bytes > 0:
+                return []
+            data, self._pieces = b"".join(self._pieces), []
+        frames, start = [], 0
+        while start < len(data):
+            head_start = end = bodies_start = start + _LENGTHS.size
+            if head_start <= len(data):
+                head_bytes, body_bytes = _LENGTHS.unpack_from(data, start)
+                if head_bytes + body_bytes > FRAME_BYTES_MAX:
+                    raise BadFrame(f"a frame is longer than {FRAME_BYTES_MAX} bytes")
+                bodies_start += head_bytes
+                end = bodies_start + body_bytes
+            if end > len(data):
+                self._pieces, self._missing_bytes = [data[start:]], end - len(data)
+                break
+            try:
+                frames.append((_from_json(data[head_start:bodies_start].decode("ascii"))[0], data[bodies_start:end]))
+            except (ValueError, RecursionError):
+                raise BadFrame("the head of a frame is not ASCII JSON") from None
+            start = end
+        return frames

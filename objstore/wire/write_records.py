@@ -1,0 +1,109 @@
+"""The records of write batches (write_batches.py). Each is a compact form of an HTTP request.
+
+    an object's PUT or DELETE    lane    device/policy index
+                                 fields  [/partition/account/container/object, timestamp, order, CRC32C, headers]
+                                 result  201, 204 or 404, with the headers that report the replica's sync state
+
+    an object's row              lane    /device/partition/account/container
+                                 fields  [name, timestamp, size, content type, ETag, deleted, policy index]
+                                 result  201
+
+Paths and header values are WSGI strings, and header names are in lower case. A DELETE has null as its CRC32C. The
+order is the value of a WriteOrder.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+from objstore.core.http.headers import environ_key, header_name
+from objstore.core.names import BackendPath, backend_path
+from objstore.core.timestamp import Timestamp
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.container_update import (
+    DELETED_ETAG,
+    DELETED_TYPE,
+    SENT_OVERRIDE,
+    ContainerUpdate,
+    listing_values,
+    text_if_utf8,
+)
+from objstore.wire.object_change import CLEANS_QUEUE
+from objstore.wire.object_lock import CHECKED
+from objstore.wire.request import POLICY_INDEX
+from objstore.wire.update_targets import SHARDING_STATE
+from objstore.wire.write_batches import to_json
+
+_ORDERS = {order.value: order for order in WriteOrder}
+_LEFT_OUT = frozenset({
+    "host", "user-agent", "x-trans-id", "x-timestamp", "content-length", "transfer-encoding", POLICY_INDEX,
+    SHARDING_STATE, "x-backend-allow-reserved-names", "x-backend-use-replication-network",
+    *[order.value.lower() for order in WriteOrder],
+})  # fmt: skip
+"""The headers that a record expresses in its fields, or that mean nothing to an object server."""
+_CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE)
+_NEEDS_HTTP = frozenset({"x-delete-at", "if-none-match"})
+_NOT_IN_HEADERS = re.compile("[^\x01-\x09\x0b\x0c\x0e-\xff]")
+
+
+class ObjectRecord(NamedTuple):
+    """A parsed PUT or DELETE of an object. `crc` is None for a DELETE."""
+
+    path: BackendPath
+    timestamp: Timestamp
+    order: WriteOrder
+    crc: int | None
+    headers: dict[str, str]
+
+    @classmethod
+    def parse(cls, device: str, fields: Any) -> ObjectRecord:
+        """Raises BadRequest, KeyError, AttributeError, TypeError or ValueError if the fields are malformed."""
+        path, timestamp, order, crc, headers = fields
+        if _NOT_IN_HEADERS.search("".join([*headers, *headers.values()])):
+            raise ValueError("a header has a character that HTTP does not allow")
+        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp), _ORDERS[order], crc, headers)
+
+    def row(self, policy_index: int, size: int) -> ContainerUpdate:
+        """Returns the row of this write, whose body has the given size."""
+        if self.crc is None:
+            return ContainerUpdate("DELETE", *self.path.of_object, policy_index, self.timestamp)
+        values = listing_values(size, self.headers, self.headers.get)
+        return ContainerUpdate("PUT", *self.path.of_object, policy_index, self.timestamp, *values)
+
+
+def record_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str] | None:
+    """Returns the headers of a request as a record carries them, or None if only HTTP can express the request."""
+    found: dict[str, str] = {}
+    for name, value in headers:
+        carried = _carried_name(name)
+        if carried is None or carried in found:
+            return None
+        if carried:
+            found[carried] = value.strip(" \t")
+    return found
+
+
+@lru_cache(maxsize=4096)
+def _carried_name(name: str) -> str | None:
+    """Returns a header's name in a record, "" if records leave it out, and None if they cannot carry it."""
+    name = header_name(environ_key(name))
+    if name in _LEFT_OUT:
+        return ""
+    is_unknown = name.startswith("x-backend-") and not name.startswith(_CARRIED_BACKEND)
+    return None if is_unknown or name in _NEEDS_HTTP else name
+
+
+def object_fields(path: str, timestamp: str, order: WriteOrder, crc: int | None, headers: Mapping[str, str]) -> str:
+    """Encodes the fields of an object's record."""
+    return to_json([path, timestamp, order._value_, crc, headers])
+
+
+def row_fields(name: str, timestamp: str, policy_index: int, size: int | None, headers: Mapping[str, str]) -> str:
+    """Encodes the fields of the row of an object's record. `size` is that of the body, or None for a DELETE."""
+    if size is None:
+        return to_json([name, timestamp, 0, DELETED_TYPE, DELETED_ETAG, 1, policy_index])
+    size, content_type, etag = listing_values(size, headers, headers.get)
+    return to_json([name, timestamp, size, text_if_utf8(content_type), text_if_utf8(etag), 0, policy_index])
