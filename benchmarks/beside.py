@@ -1,31 +1,36 @@
-"""Compares objstore with another S3 server on the same machine, by the server CPU time of each operation.
+"""Compares objstore with another S3 server on the same machine: CPU time, rate, latency, disk space and memory.
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
-                                [--pids 123,456] [--no-daemons] [--only get-4k,head] [--scale 0.3] [--runs 3]
-                                [--profile]
+                                [--peer-dir DIR] [--fill 100000] [--drives 4] [--swift] [--only get-4k,head]
+                                [--scale 0.3] [--runs 3] [--profile]
 
 Both servers receive the same requests, signed with Signature Version 4, in alternating runs. objstore runs as a new
-cluster with all its daemons, and also receives the equivalent requests through the Swift API. --no-daemons omits the
-daemons, which on a slow machine do more work per request. The CPU time of the other server is that of the processes
-that listen on its port, or of those given with --pids. If it runs on another machine, median latencies are compared
-instead. The benchmark leaves a bucket `beside-…` on it, which can be deleted.
+cluster with the defaults of `objstore up`. The CPU time and memory of the other server are those of the processes that
+listen on its port, or of those given with --pids. If it runs on another machine, only rates and latencies are compared.
+
+All objects are in the bucket `beside`, which the benchmark leaves on the other server. --fill first brings that bucket
+to a number of objects on both servers, and skips those that an earlier invocation has uploaded. Half of the small reads
+go to objects that were written just before the run, and half to the fill.
 
 Daemons process new writes for about a minute. Both servers therefore get an idle period after writes (--rest), so that
-no operation is charged for the work of another. The row `… including the idle period` has all the CPU time that a
-server has used since the first run of the operation.
+no operation is charged for the work of another. The row `… with background work` has all the CPU time that a server has
+used from the first run of the operation to the end of that period. Disk space is the growth of a server's directories
+over the same time. Memory is the proportional set size of all processes after the last operation.
 
-With --profile, each operation is then sent to objstore through S3 twice more, to show where its time goes: once to
+With --profile, each operation is then sent to objstore twice more, to show where its time goes: once to
 measure the shares of the processes and the kernel, and once under py-spy, which must be in PATH. For small writes,
 py-spy samples only Python code.
 
-The targets are the highest acceptable ratios of objstore's cost to the other server's: GET of 4 KiB 0.8, HEAD 0.9, PUT
-1.0, DELETE 1.2; PUT of 64 MiB 1.2, GET of 64 MiB 1.0; a listing page 0.05.
+A target is a ratio of objstore's figure to the other server's, for MinIO on four drives: a lower bound for a rate, and
+an upper bound for everything else.
 """
 
 from __future__ import annotations
 
 import argparse
 import operator
+import os
+import random
 import shutil
 import statistics
 import sys
@@ -33,12 +38,13 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TextIO
 from urllib.parse import urlsplit
 
-from benchmarks.cpu import cpu_s
+from benchmarks.cpu import children_s, cpu_s
+from benchmarks.footprint import disk_bytes, memory_bytes
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
 from benchmarks.shares import KERNEL, PYTHON, RUNNING, Profile, shown, used_s
 from tests.s3.signing import UNSIGNED, Signer
@@ -50,64 +56,91 @@ BODY = bytes(range(256)) * 16
 LARGE_BYTES = 64 * MIB
 ROWS = 1000
 USER = "admin:admin"
+BUCKET = "beside"
 _SETTLE_S = 0.5
 """Pause after a load, so that the work that servers do after their responses is counted."""
 REST_S = 70.0
 """Long enough for two passes of the replicators."""
 PROFILED_RUNS = 5
 """A profiled run has this many times the requests of an ordinary run."""
+FILL_STEP = 2000
+"""The fill is uploaded in steps of this many objects. A step is skipped if its last object exists."""
 WRITES = ("PUT", "DELETE")
+DISK_TARGET = 15 / 32
+MEMORY_TARGET = 1.0
 _LISTENS = "0A"
+_TIME_LIMIT_S = 600.0
+_OWN = f"/{int(time.time())}"
+"""The prefix of this invocation's objects."""
+
+CPU, RATE, LATENCY = "CPU-ms", "requests per second", "median latency, ms"
+Figures = Mapping[str, float]
+Names = Callable[[int, int], Sequence[str]]
+"""Returns request targets below the bucket, given a run's number and request count."""
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
     """One measured operation.
 
-    wanted: The target ratio.
+    wanted: The figures that are reported, each with its target ratio.
     count: The number of requests in a full run.
-    targets: Returns the request targets below the bucket, given a run's number and request count.
-    before: Returns the objects that are uploaded before a run. The uploads are not measured.
+    before: The objects that are uploaded for a run, ahead of all measurements.
     kept: Objects that are uploaded once for all runs.
+    follows_writes: Whether the targets are uploaded just before their run, and mixed with objects of the fill.
     """
 
     name: str
     title: str
-    wanted: float
+    wanted: Figures
     method: str
     count: int
-    targets: Callable[[int, int], Sequence[str]]
+    targets: Names
     body: bytes = b""
     size: int = 0
-    before: Callable[[int, int], Sequence[str]] = lambda number, count: ()
+    before: Names = lambda number, count: ()
     kept: Sequence[str] = ()
+    connections: int = CONNECTIONS
+    follows_writes: bool = False
 
     def count_at(self, scale: float) -> int:
         return max(2 if self.size else CONNECTIONS, int(self.count * scale))
 
 
-def _fresh(prefix: str) -> Callable[[int, int], Sequence[str]]:
-    return lambda number, count: [f"/{prefix}{number}/{each:05d}" for each in range(count)]
+def _fresh(prefix: str) -> Names:
+    return lambda number, count: [f"{_OWN}/{prefix}{number}/{each:05d}" for each in range(count)]
 
 
-KNOWN = _fresh("known")(0, ROWS)
+def _filled(numbers: Iterable[int]) -> list[str]:
+    return [f"/fill/{each // ROWS:04d}/{each % ROWS:03d}" for each in numbers]
 
 
-def _known(number: int, count: int) -> Sequence[str]:
-    return [KNOWN[each % ROWS] for each in range(count)]
-
-
+# The cases that get no idle period come last, so that their background work is not charged to the others.
 CASES = (
-    Case("get-4k", f"GET 4 KiB, {CONNECTIONS} connections", 0.8, "GET", 8000, _known, kept=KNOWN),
-    Case("head", "HEAD", 0.9, "HEAD", 8000, _known, kept=KNOWN),
-    Case("put-4k", "PUT 4 KiB", 1.0, "PUT", 2500, _fresh("put"), BODY),
-    Case("delete", "DELETE", 1.2, "DELETE", 2500, _fresh("doomed"), before=_fresh("doomed")),
-    Case("put-64m", "PUT 64 MiB", 1.2, "PUT", 8, _fresh("large"), size=LARGE_BYTES),
-    Case("get-64m", "GET 64 MiB", 1.0, "GET", 32, lambda number, count: ["/large"] * count, size=LARGE_BYTES,
-         kept=["/large"]),
-    Case("listing", "page of 1,000 keys", 0.05, "GET", 100, lambda number, count: ["?prefix=known0/"] * count,
-         kept=KNOWN),
+    Case("get-64m", "GET 64 MiB", {CPU: 1.0}, "GET", 16, lambda number, count: [f"{_OWN}/large"] * count,
+         size=LARGE_BYTES, kept=[f"{_OWN}/large"]),
+    Case("listing", "page of 1,000 keys", {CPU: 0.05}, "GET", 16,
+         lambda number, count: [f"?prefix={_OWN[1:]}/listed0/"] * count, kept=_fresh("listed")(0, ROWS)),
+    Case("put-4k", "PUT 4 KiB", {CPU: 0.8, RATE: 2.0}, "PUT", 3000, _fresh("put"), BODY),
+    Case("delete", "DELETE", {CPU: 1.2}, "DELETE", 3000, _fresh("doomed"), before=_fresh("doomed")),
+    Case("put-64m", "PUT 64 MiB", {CPU: 1.3}, "PUT", 8, _fresh("large"), size=LARGE_BYTES),
+    Case("put-alone", "PUT 4 KiB, one connection", {LATENCY: 1.2}, "PUT", 300, _fresh("alone"), BODY, connections=1),
+    Case("get-4k", "GET 4 KiB", {CPU: 1.0}, "GET", 2000, _fresh("get"), follows_writes=True),
+    Case("head", "HEAD", {CPU: 1.0}, "HEAD", 2000, _fresh("head"), follows_writes=True),
 )  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """pids: Returns the server's process ids, or none if it runs on another machine. folders: Where its data is."""
+
+    address: tuple[str, int]
+    pids: Callable[[], Sequence[int]]
+    folders: Sequence[Path]
+
+    def used_s(self) -> float:
+        """Returns the CPU time that the server has used so far, including that of programs that it has run."""
+        return sum(cpu_s(pid) + children_s(pid) for pid in self.pids())
 
 
 class Api:
@@ -116,26 +149,32 @@ class Api:
     lines: Returns the headers of a request, given its method, its target, and either its body or the body's size.
     """
 
-    def __init__(
-        self,
-        address: tuple[str, int],
-        bucket: str,
-        lines: Callable[[str, str, bytes, int], Mapping[str, str]],
-        pids: Callable[[], Sequence[int]],
-    ) -> None:
-        """pids: Returns the server's process ids, or none if the server runs on another machine."""
-        self._address = address
+    def __init__(self, server: Server, bucket: str, lines: Callable[[str, str, bytes, int], Mapping[str, str]]) -> None:
+        self.server = server
         self._bucket = bucket
         self._lines = lines
-        self._pids = pids
         self._kept: set[str] = set()
+        self._fill_count = 0
 
     def make_bucket(self) -> None:
-        run(self._small("PUT", [""]))
+        if not self._exists(""):
+            run(self._small("PUT", [""]))
 
-    def used_s(self) -> float:
-        """Returns the CPU time that the server has used so far."""
-        return sum(map(cpu_s, self._pids()))
+    def fill(self, count: int) -> None:
+        """Uploads those of the first `count` objects of the fill that are missing."""
+        for first in range(0, count, FILL_STEP):
+            *names, last = _filled(range(first, min(first + FILL_STEP, count)))
+            if not self._exists(last):
+                for part in filter(None, (names, [last])):
+                    run(self._small("PUT", part, BODY))
+        self._fill_count = count
+
+    def _exists(self, target: str) -> bool:
+        try:
+            run(self._small("HEAD", [target]))
+        except LoadError:
+            return False
+        return True
 
     def prepare(self, case: Case, runs: Iterable[int], count: int) -> None:
         """Uploads the objects that the runs with these numbers need."""
@@ -144,25 +183,39 @@ class Api:
             run(self._large("PUT", needed, case.size) if case.size else self._small("PUT", needed, BODY))
             self._kept.update(case.kept)
 
-    def once(self, case: Case, number: int, count: int) -> tuple[float, float]:
-        """Performs one run. Returns the CPU-ms per operation and the median latency in ms."""
+    def once(self, case: Case, number: int, count: int) -> Figures:
+        """Performs one run."""
         targets = case.targets(number, count)
-        load = (
-            self._large(case.method, targets, case.size) if case.size else self._small(case.method, targets, case.body)
-        )
-        time.sleep(_SETTLE_S)
-        before_s = self.used_s()
+        if case.follows_writes:
+            targets = self._write_and_scatter(targets)
+        load: Small | Large
+        if case.size:
+            load = self._large(case.method, targets, case.size)
+        else:
+            load = replace(self._small(case.method, targets, case.body), connections=case.connections)
+        time.sleep(0 if case.follows_writes else _SETTLE_S)
+        before_s = self.server.used_s()
         outcome: Outcome = run(load)
         time.sleep(_SETTLE_S)
-        return (self.used_s() - before_s) * 1000 / outcome.count, outcome.percentile(50) * 1000
+        cpu_ms = (self.server.used_s() - before_s) * 1000 / outcome.count
+        return {CPU: cpu_ms, RATE: outcome.rate, LATENCY: outcome.percentile(50) * 1000}
+
+    def _write_and_scatter(self, targets: Sequence[str]) -> list[str]:
+        """Replaces half of the targets with objects of the fill, uploads the others, and shuffles them."""
+        chance = random.Random(targets[0])
+        old = _filled(chance.sample(range(self._fill_count), min(self._fill_count, len(targets) // 2)))
+        new = targets[len(old) :]
+        run(self._small("PUT", new, BODY))
+        return chance.sample([*old, *new], len(targets))
 
     def _small(self, method: str, targets: Sequence[str], body: bytes = b"") -> Small:
         paths = [f"{self._bucket}{target}" for target in targets]
-        return Small(self._address, method, paths, (), body, CONNECTIONS, lines=self._signed(method, paths, body, 0))
+        lines = self._signed(method, paths, body, 0)
+        return Small(self.server.address, method, paths, (), body, CONNECTIONS, _TIME_LIMIT_S, lines=lines)
 
     def _large(self, method: str, targets: Sequence[str], size: int) -> Large:
         paths = [f"{self._bucket}{target}" for target in targets]
-        return Large(self._address, method, paths, (), size, lines=self._signed(method, paths, b"", size))
+        return Large(self.server.address, method, paths, (), size, lines=self._signed(method, paths, b"", size))
 
     def _signed(self, method: str, paths: Sequence[str], body: bytes, size: int) -> list[str]:
         return [
@@ -171,8 +224,8 @@ class Api:
         ]
 
 
-def s3(address: tuple[str, int], user: str, key: str, pids: Callable[[], Sequence[int]]) -> Api:
-    signer, host = Signer(user, key), "{}:{}".format(*address)
+def s3(server: Server, user: str, key: str) -> Api:
+    signer, host = Signer(user, key), "{}:{}".format(*server.address)
 
     def lines(method: str, target: str, body: bytes, size: int) -> Mapping[str, str]:
         if not size:
@@ -180,18 +233,23 @@ def s3(address: tuple[str, int], user: str, key: str, pids: Callable[[], Sequenc
         headers = {"host": host}
         return headers | signer.header(method, target, headers, UNSIGNED, time.time())
 
-    return Api(address, f"/beside-{int(time.time())}", lines, pids)
+    return Api(server, f"/{BUCKET}", lines)
 
 
-def ours(cluster: Cluster) -> list[Api]:
-    """Returns the clients for the cluster's S3 API and Swift API."""
-    login, host = cluster.login(), "{}:{}".format(*cluster.address)
+def swift(server: Server, cluster: Cluster) -> Api:
+    login, host = cluster.login(), "{}:{}".format(*server.address)
+    return Api(server, f"{login.path}/{BUCKET}", lambda *_: {"Host": host, "X-Auth-Token": login.token})
 
-    def pids() -> Sequence[int]:
-        return [process.pid for process in cluster.processes()]
 
-    storage = Api(cluster.address, f"{login.path}/beside", lambda *_: {"Host": host, "X-Auth-Token": login.token}, pids)
-    return [s3(cluster.address, USER, cluster.key(USER), pids), storage]
+def own_cluster(folder: Path, drive_count: int) -> tuple[Cluster, list[Path]]:
+    """Returns a cluster in `folder` and the directories of its data. drive_count: 0 for the default of four nodes."""
+    drives = [folder / f"drive{number}" for number in range(drive_count)]
+    for drive in drives:
+        drive.mkdir(parents=True, exist_ok=True)
+    flags = ["--nodes", "1", "--drives", *map(str, drives)] if drives else []
+    # The installed command shares no memory with this process, unlike the forked one of the tests.
+    cluster = like_a_newcomers(folder / "cluster", *flags, program=[Path(sys.executable).with_name("objstore")])
+    return cluster, drives or [cluster.directory.nodes]
 
 
 def listening(port: int) -> list[int]:
@@ -215,30 +273,50 @@ def _open_in(process: Path) -> set[str]:
     return found
 
 
-def row(case: Case, found: Sequence[Sequence[tuple[float, float]]], is_local: bool) -> str:
-    """Formats the table row of a case.
-
-    found: The runs of each API, with the other server first. A ratio is the median of the per-run ratios.
-    """
-    peer, *others = ([run[0 if is_local else 1] for run in runs] for runs in found)
-    figures = [statistics.median(peer)]
-    for own in others:
-        figures += statistics.median(own), statistics.median(map(operator.truediv, own, peer))
-    return f"| {case.title} | {' | '.join(f'{each:.2f}' for each in figures)} | {case.wanted:g} |"
+def row(title: str, found: Sequence[Sequence[float]], wanted: float) -> str:
+    """found: The figure of each run, for the other server and for objstore. The ratio is the median over the runs."""
+    peer, own = found
+    figures = statistics.median(peer), statistics.median(own), statistics.median(map(operator.truediv, own, peer))
+    cells = (f"{each:,.0f}" if each >= 100 else f"{each:.2f}" for each in figures)
+    return f"| {title} | {' | '.join(cells)} | {wanted:.2g} |"
 
 
-def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace, is_local: bool) -> Iterator[str]:
+def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace) -> Iterator[str]:
     """Measures a case and yields its table rows. ways: The other server's API, followed by objstore's."""
-    count, (peer, own, *_) = case.count_at(options.scale), ways
-    before_s = peer.used_s(), own.used_s()
+    count, servers = case.count_at(options.scale), [way.server for way in ways]
+    total, is_local = count * options.runs, bool(servers[0].pids())
+    rests = case.method in WRITES and CPU in case.wanted
+    weighs = rests and bool(case.body) and all(server.folders for server in servers)
+    before_bytes = [disk_bytes(server.folders) if weighs else 0 for server in servers]
+    before_s = [server.used_s() for server in servers]
     found = [[way.once(case, number, count) for way in ways] for number in range(options.runs)]
-    yield row(case, [*zip(*found, strict=True)], is_local)
-    if case.method in WRITES:
+    for figure, wanted in case.wanted.items():
+        figure = LATENCY if figure == CPU and not is_local else figure
+        yield row(f"{case.title}: {figure}", [[each[side][figure] for each in found] for side in (0, 1)], wanted)
+    if rests:
         time.sleep(options.rest)  # A fixed time, because another server does not report when it has finished.
-        if is_local:
-            peer_ms = (peer.used_s() - before_s[0]) * 1000 / (count * options.runs)
-            own_ms = (own.used_s() - before_s[1]) * 1000 / (count * options.runs * (len(ways) - 1))
-            yield f"| … including the idle period | {peer_ms:.2f} | both: {own_ms:.2f} | {own_ms / peer_ms:.2f} | | | |"
+    if rests and is_local:
+        used_ms = [[(each.used_s() - start) * 1000 / total] for each, start in zip(servers, before_s, strict=True)]
+        yield row(f"{case.title}: {CPU} with background work", used_ms, case.wanted[CPU])
+    if weighs:
+        grown = [disk_bytes(each.folders) - start for each, start in zip(servers, before_bytes, strict=True)]
+        yield row(f"{case.title}: KiB of disk", [[each / 1024 / total] for each in grown], DISK_TARGET)
+
+
+def compare(cases: Sequence[Case], ways: Sequence[Api], options: argparse.Namespace) -> Iterator[str]:
+    """Prepares both servers, and yields the lines of the table."""
+    for way in ways:
+        way.make_bucket()
+        way.fill(options.fill)
+        for case in cases:
+            way.prepare(case, range(options.runs), case.count_at(options.scale))
+    os.sync()
+    time.sleep(options.rest)  # The first operation must not be charged for these uploads.
+    yield "| | other server | objstore | ratio | target |\n|---|---|---|---|---|"
+    for case in cases:
+        yield from measured(case, ways, options)
+    if ways[0].server.pids():
+        yield row("memory, MB", [[memory_bytes(way.server.pids()) / 1e6] for way in ways], MEMORY_TARGET)
 
 
 def profiled(case: Case, way: Api, cluster: Cluster, options: argparse.Namespace, folder: Path) -> str:
@@ -281,6 +359,10 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--user", required=True, help="access key for the other server")
     parser.add_argument("--key", required=True, help="secret key for the other server")
     parser.add_argument("--pids", default="", help="process ids of the other server (default: those on its port)")
+    parser.add_argument("--peer-dir", type=Path, help="directory of the other server's data, to compare disk space")
+    parser.add_argument("--fill", type=int, default=0, metavar="N", help="first bring both servers to N objects")
+    parser.add_argument("--drives", type=int, default=0, metavar="N", help="run objstore as one node with N drives")
+    parser.add_argument("--swift", action="store_true", help="send objstore's requests through the Swift API")
     parser.add_argument("--no-daemons", action="store_true", help="run objstore without its daemons")
     parser.add_argument("--only", default=",".join(case.name for case in CASES), help="operations to measure")
     parser.add_argument("--scale", type=float, default=1.0, help="fraction of the requests of a full run")
@@ -288,6 +370,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--rest", type=float, default=REST_S, metavar="SECONDS", help="idle period after writes")
     parser.add_argument("--profile", action="store_true", help="also profile objstore; requires py-spy")
     parser.add_argument("--dir", type=Path, help="parent directory of the cluster; use the other server's drive")
+    parser.add_argument("--keep", action="store_true", help="keep the cluster in --dir, and reuse it with its fill")
     return parser
 
 
@@ -299,33 +382,29 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         parser.error("--endpoint: expected http://HOST:PORT; the comparison does not include TLS")
     if options.profile and not shutil.which("py-spy"):
         parser.error("--profile: py-spy is not in PATH; pip install py-spy")
+    if options.keep and not options.dir:
+        parser.error("--keep: requires --dir")
     pids = [int(pid) for pid in options.pids.split(",") if pid] or listening(address[1])
-    is_local = bool(pids) and address[0] in ("127.0.0.1", "localhost")
-    folder = Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
-    cluster = like_a_newcomers(folder / "cluster")
+    is_local = address[0] in ("127.0.0.1", "localhost")
+    peer = Server(address, lambda: pids if is_local else [], [options.peer_dir] if options.peer_dir else [])
+    folder = options.dir.resolve() if options.keep else Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
+    cluster, folders = own_cluster(folder, options.drives)
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
-        ways = [s3(address, options.user, options.key, lambda: pids if is_local else []), *ours(cluster)]
+        server = Server(cluster.address, lambda: [process.pid for process in cluster.processes()], folders)
+        own = swift(server, cluster) if options.swift else s3(server, USER, cluster.key(USER))
         cases = [case for case in CASES if case.name in options.only.split(",")]
-        for way in ways:
-            way.make_bucket()
-            for case in cases:
-                way.prepare(case, range(options.runs), case.count_at(options.scale))
-        time.sleep(options.rest)  # The first operation must not be charged for these uploads.
-        unit = "CPU-ms" if is_local else "p50 ms"
-        print(f"| operation | other server, {unit} | objstore S3 | ratio | Swift API | ratio | target |", file=stdout)
-        print("|---|" + "---|" * 6, file=stdout)
-        for case in cases:
-            for line in measured(case, ways, options, is_local):
-                print(line, file=stdout, flush=True)
+        for line in compare(cases, [s3(peer, options.user, options.key), own], options):
+            print(line, file=stdout, flush=True)
         if options.profile:
-            print_profiles(cases, ways[1], cluster, options, folder / "profiles", stdout)
+            print_profiles(cases, own, cluster, options, folder / "profiles", stdout)
     except LoadError as error:
         print(f"beside: {error}", file=sys.stderr)
         return 1
     finally:
         cluster.close()
-        shutil.rmtree(folder, ignore_errors=True)
+        if not options.keep:
+            shutil.rmtree(folder, ignore_errors=True)
     return 0
 
 

@@ -22,6 +22,11 @@ def cpu_with_children_s(pid: int) -> float:
     return sum(_times_s(pid))
 
 
+def children_s(pid: int) -> float:
+    """Returns the CPU time of the children of a process that have exited, in steps of 10 ms."""
+    return sum(_times_s(pid)[2:])
+
+
 def kernel_s(pid: int) -> float:
     """Returns the system time of a process, in steps of 10 ms."""
     return _times_s(pid)[1]
