@@ -1522,7 +1522,7 @@ NAMES: dict[str, dict[str, str]] = {
         "metadata_verdict": "metadata_problem",
     },
     "objstore.storage.memory.engine": {
-        "MemoryBody": "objstore.storage.memory.records:MemoryBody",
+        "MemoryBody": "objstore.storage.body:BytesBody",
         "MemoryMark": "objstore.compatibility.retired:MemoryIntentMarker",
     },
     "objstore.storage.outbox.intent_markers": {

@@ -16,7 +16,16 @@ from objstore.config.server import networks
 from objstore.config.settings import Settings, boolean, choice, names, number, setting, text
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
-from objstore.core.policy import FILE_ENGINE, LEGACY_INDEX, LEGACY_NAME, MEMORY_ENGINE, Policies, Policy
+from objstore.core.policy import (
+    FILE_ENGINE,
+    LEGACY_INDEX,
+    LEGACY_NAME,
+    MEMORY_ENGINE,
+    PACKED_ENGINE,
+    UNPACKING_ENGINE,
+    Policies,
+    Policy,
+)
 from objstore.core.traffic import HostNetwork, TrafficMode
 
 FILE_NAME = "swift.conf"
@@ -31,6 +40,8 @@ _ENGINES = {
     "": FILE_ENGINE,
     "egg:swift#replication.fs": FILE_ENGINE,
     "egg:objstore#replication.fs": FILE_ENGINE,
+    "egg:objstore#packed": PACKED_ENGINE,
+    "egg:objstore#unpacking": UNPACKING_ENGINE,
     # This engine loses every object when its process ends, so no message or sample offers it to operators.
     "egg:objstore#testing.memory": MEMORY_ENGINE,
 }

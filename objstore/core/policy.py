@@ -12,8 +12,8 @@ from functools import lru_cache
 
 LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
-FILE_ENGINE, MEMORY_ENGINE = "files", "memory"
-"""The names of the storage engines (storage/engines.py)."""
+FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"
+"""The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.objects.ssync_sender import SsyncSender
+from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
@@ -169,5 +170,12 @@ def engine_context(settings: ObjectServerSettings, cluster: Cluster, clock: Cloc
         preallocate=not settings.disable_fallocate,
     )
     return EngineContext(
-        devices, cluster.secrets, clock, GreenFs(), settings.reclaim_age, settings.fallocate_reserve, writes
+        devices,
+        cluster.secrets,
+        clock,
+        GreenFs(),
+        settings.reclaim_age,
+        settings.fallocate_reserve,
+        writes,
+        part_powers(cluster.swift_dir, cluster.policies),
     )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from objstore.runtime.checksum import crc32c
+
 
 class StoredBody(Protocol):
     """The stored bytes of one object, open for reading."""
@@ -27,3 +29,36 @@ class StoredBody(Protocol):
         """Reads the whole body and returns its CRC32C. Raises OSError."""
 
     def close(self) -> None: ...
+
+
+class BytesBody:
+    """A body that is in memory."""
+
+    __slots__ = ("_content",)
+
+    def __init__(self, content: bytes) -> None:
+        self._content = content
+
+    @property
+    def fd(self) -> int | None:
+        return None
+
+    def pread(self, count: int, offset: int) -> bytes:
+        return self._content[offset : offset + count]
+
+    def preadinto(self, view: memoryview, offset: int) -> int:
+        data = self.pread(len(view), offset)
+        view[: len(data)] = data
+        return len(data)
+
+    def pread_cached(self, count: int, offset: int) -> bytes | None:
+        return self.pread(count, offset)
+
+    def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
+        return self.preadinto(buffer, offset)
+
+    def crc32c(self) -> int:
+        return crc32c(self._content)
+
+    def close(self) -> None:
+        return None

@@ -34,6 +34,14 @@ class DriveDirectories(NamedTuple):
         """Returns the directory of a policy. Its engine creates it with the first partition."""
         return f"{self.path}/{policy_directory('objects', policy_index)}"
 
+    def packed(self, policy_index: int) -> str:
+        """Returns the directory of a policy's packed objects, which exists only if the packed engine has used it."""
+        return f"{self.data(policy_index)}/packed"
+
+    def sync_state(self, policy_index: int) -> str:
+        """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""
+        return f"{self.path}/votes/{policy_directory('objects', policy_index)}"
+
     def temporary(self, policy_index: int) -> str:
         return f"{self.path}/{policy_directory('tmp', policy_index)}"
 

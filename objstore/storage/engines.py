@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 
 from objstore.core.hashing import HashSecrets
-from objstore.core.policy import FILE_ENGINE, MEMORY_ENGINE, Policies
+from objstore.core.policy import FILE_ENGINE, MEMORY_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, Policies
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.fs import Fs
@@ -18,6 +19,7 @@ from objstore.storage.engine import CachedReader, Engine, Engines, WriteSettings
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.local_reader import CachedFileReader
 from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.reclaim import RECLAIM_AGE_S
 
 
@@ -27,6 +29,7 @@ class EngineContext:
 
     reclaim_age_s: How long tombstones are kept.
     reserve: The free space that uploads may not use.
+    part_power: Returns the partition power of a policy's ring (ring/part_powers.py), or None without a ring.
     """
 
     devices: Devices
@@ -36,6 +39,7 @@ class EngineContext:
     reclaim_age_s: float = RECLAIM_AGE_S
     reserve: Reserve = NO_RESERVE
     writes: WriteSettings = WriteSettings()
+    part_power: Callable[[int], int | None] = lambda policy_index: None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,8 +76,27 @@ def _file_engine(context: EngineContext) -> Engine:
     )
 
 
+def _packed_engine(context: EngineContext, *, is_packing: bool = True) -> Engine:
+    return PackedEngine(
+        context.devices,
+        context.secrets,
+        context.clock,
+        context.part_power,
+        is_packing=is_packing,
+        fs=context.fs,
+        reserve=context.reserve,
+        reclaim_age_s=context.reclaim_age_s,
+        settings=context.writes,
+    )
+
+
 def _memory_engine(context: EngineContext) -> Engine:
     return MemoryEngine(context.devices, context.clock, context.reclaim_age_s, context.fs)
 
 
-_KINDS = {FILE_ENGINE: _Kind(_file_engine, CachedFileReader), MEMORY_ENGINE: _Kind(_memory_engine)}
+_KINDS = {
+    FILE_ENGINE: _Kind(_file_engine, CachedFileReader),
+    PACKED_ENGINE: _Kind(_packed_engine),
+    UNPACKING_ENGINE: _Kind(partial(_packed_engine, is_packing=False)),
+    MEMORY_ENGINE: _Kind(_memory_engine),
+}

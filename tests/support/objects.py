@@ -13,6 +13,7 @@ from objstore.storage.engine import Engine, WriteSettings
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.outbox.store import Outbox
+from objstore.storage.packed.engine import PackedEngine
 from tests.support.clock import SimClock
 
 SECRETS = HashSecrets(b"vector-prefix", b"vector-suffix")
@@ -44,7 +45,16 @@ def make_memory_engine(root: Path, clock: SimClock | None = None) -> MemoryEngin
     return MemoryEngine(Devices(root, mount_check=False), clock or SimClock())
 
 
-def outbox_of(engine: DiskEngine | MemoryEngine) -> Outbox:
+def make_packed_engine(
+    root: Path, clock: SimClock | None = None, fs: Fs | None = None, *, power: int | None = 0, is_packing: bool = True
+) -> PackedEngine:
+    """With the default partition power, every object belongs in partition "0"."""
+    (root / "sda").mkdir(parents=True, exist_ok=True)
+    devices = Devices(root, mount_check=False)
+    return PackedEngine(devices, SECRETS, clock or SimClock(), lambda index: power, fs=fs, is_packing=is_packing)
+
+
+def outbox_of(engine: DiskEngine | MemoryEngine | PackedEngine) -> Outbox:
     """Returns the outbox on the drives of an engine."""
     return Outbox(engine.devices, engine.fs)
 

@@ -108,14 +108,17 @@ FILE_LAYOUT = re.compile(r"hashes\.(pkl|invalid|\*)|^\S*\.(data|meta|ts)$|^objec
 
 
 def test_only_the_tables_of_engines_import_an_engine():
-    """compatibility/ is exempt, because it keeps released functions that take or return a particular engine."""
+    """compatibility/ is exempt, because it keeps released functions that take or return a particular engine.
+
+    The packed engine leaves large objects to the file engine.
+    """
     importers = {
         relative(path)
         for path in MODULES
         for name in imports(path)
-        for engine in ("files", "memory")
+        for engine in ("files", "packed", "memory")
         if f"{name}.".startswith(f"objstore.storage.{engine}.")
-        if not relative(path).startswith((f"storage/{engine}/", "compatibility/"))
+        if not relative(path).startswith((f"storage/{engine}/", "storage/packed/", "compatibility/"))
     }
     assert importers == {"storage/engines.py", "storage/inspection.py"}, "use storage/engine.py"
 

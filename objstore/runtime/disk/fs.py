@@ -24,7 +24,7 @@ from objstore.core.errors import LockTimeout
 _LOCK_POLL_S = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05)
 _NO_ATTRIBUTE = frozenset({errno.ENODATA})
 _libc = ctypes.CDLL(None, use_errno=True)
-_KEEP_SIZE = 1
+_KEEP_SIZE, _PUNCH_HOLE = 1, 2
 _READ_BYTES = 1 << 14
 _LOCK_ATTEMPTS = 10
 """The maximum number of attempts to take a lock whose file is removed concurrently."""
@@ -118,6 +118,10 @@ class Fs:
     def open_new(self, path: str, mode: int) -> int:
         """Creates a file and opens it for writing. Raises FileExistsError."""
         return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+
+    def open_update(self, path: str) -> int:
+        """Opens an existing file for reading and for write_at()."""
+        return os.open(path, os.O_RDWR)
 
     def open_list(self, path: str) -> tuple[int, bool]:
         """Opens or creates a file for reading and appending. Returns the descriptor and whether it was created."""
@@ -215,6 +219,13 @@ class Fs:
         if _libc.fallocate(fd, _KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size)) != 0:
             code = ctypes.get_errno()
             if code not in (errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL):
+                raise OSError(code, os.strerror(code))
+
+    def punch_hole(self, fd: int, offset: int, size: int) -> None:
+        """Frees the blocks of a range, which then reads as zeros. Does nothing if the file system cannot."""
+        if _libc.fallocate(fd, _KEEP_SIZE | _PUNCH_HOLE, ctypes.c_int64(offset), ctypes.c_int64(size)) != 0:
+            code = ctypes.get_errno()
+            if code not in (errno.ENOSYS, errno.EOPNOTSUPP):
                 raise OSError(code, os.strerror(code))
 
     def drop_cache(self, fd: int, offset: int, length: int) -> None:

@@ -34,7 +34,13 @@ from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.files.reader import live_in, open_object
 from objstore.storage.files.scrub import scrub_partition
 from objstore.storage.files.stored_partition import FilePartition
-from objstore.storage.files.writer import PREALLOCATE_FROM_BYTES, AnonymousFile, DiskWriter
+from objstore.storage.files.writer import (
+    PREALLOCATE_FROM_BYTES,
+    AnonymousFile,
+    DiskWriter,
+    OtherRecords,
+    no_other_records,
+)
 from objstore.storage.outbox.intent_markers import boot_id
 from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
 from objstore.storage.quarantine import move_to_quarantine
@@ -50,6 +56,7 @@ class DiskEngine:
 
     reserve: The free space that uploads may not use.
     reclaim_age_s: How long tombstones are kept.
+    other_records: The records of an engine that leaves only some objects to this one.
     """
 
     def __init__(
@@ -62,15 +69,17 @@ class DiskEngine:
         reserve: Reserve = NO_RESERVE,
         reclaim_age_s: float = RECLAIM_AGE_S,
         settings: WriteSettings | None = None,
+        other_records: OtherRecords = no_other_records,
     ) -> None:
         self.devices = devices
         self._secrets = secrets
         self._clock = clock
         self.fs = fs or Fs()
         self._directories = PartitionDirectories(devices, self.fs)
-        self._free_space = FreeSpaceTracker(reserve)
+        self.free_space = FreeSpaceTracker(reserve)
         self._reclaim_age_s = reclaim_age_s
         self._settings = settings or WriteSettings()
+        self._other_records = other_records
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
         directory = self._layout(address.device).object(address)
@@ -78,12 +87,12 @@ class DiskEngine:
             with disk_errors(address.device):
                 return open_object(self.fs, directory, address)
         except DamagedObject as error:
-            self._quarantine_if(address, lambda: self._is_damaged(address))
+            self.quarantine_if(address, lambda: self._is_damaged(address))
             raise Corrupt(directory, error.reason) from None
         except NameMismatch as error:
             if self._hash_of(error.name) == address.hash_hex:
                 raise NameCollision(address.name) from None
-            self._quarantine_if(address, lambda: self._is_damaged(address))
+            self.quarantine_if(address, lambda: self._is_damaged(address))
             raise Corrupt(directory, f"holds {error.name!r}, which belongs elsewhere") from None
 
     def live(self, address: ObjectAddress) -> LiveSet:
@@ -91,12 +100,12 @@ class DiskEngine:
             return live_in(self._layout(address.device).object(address))
 
     def check_free_space(self, device: str, incoming_bytes: int) -> None:
-        self._free_space.check(self._layout(device).path, incoming_bytes)
+        self.free_space.check(self._layout(device).path, incoming_bytes)
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
         layout = self._layout(address.device)
-        self._free_space.take(layout.path, size_bytes or 0)
-        file = AnonymousFile(self.fs, layout, address)
+        self.free_space.take(layout.path, size_bytes or 0)
+        file = AnonymousFile(self.fs, layout, address, self._other_records)
         with disk_errors(address.device):
             try:
                 file.open()
@@ -105,7 +114,7 @@ class DiskEngine:
             except BaseException:
                 file.close()
                 raise
-        writer = DiskWriter(file, self._settings, self._rules, self._boot_time)
+        writer = DiskWriter(file, self._settings, self._rules, self.boot_time)
         if size_bytes is None or size_bytes > self._settings.past_cache_from_bytes:
             writer.enable_direct_io()
         return writer
@@ -122,9 +131,9 @@ class DiskEngine:
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         layout = self._layout(address.device)
-        self._free_space.take(layout.path, len(body))
+        self.free_space.take(layout.path, len(body))
         stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
-        admission = WriteAdmission(timestamp, order, self._boot_time)
+        admission = WriteAdmission(timestamp, order, self.boot_time)
         self._write(layout, address, body, data_name(timestamp), stored, next_part_power, admission)
 
     def post(
@@ -143,7 +152,7 @@ class DiskEngine:
         name = meta_name(timestamp, content_type_timestamp)
         layout, admission = (
             self._layout(address.device),
-            WriteAdmission(timestamp, order, self._boot_time, is_post=True),
+            WriteAdmission(timestamp, order, self.boot_time, is_post=True),
         )
         self._write(layout, address, b"", name, Metadata(address.name, stored), next_part_power, admission)
 
@@ -156,7 +165,7 @@ class DiskEngine:
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
-        layout, admission = self._layout(address.device), WriteAdmission(timestamp, order, self._boot_time)
+        layout, admission = self._layout(address.device), WriteAdmission(timestamp, order, self.boot_time)
         self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
 
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
@@ -169,10 +178,10 @@ class DiskEngine:
             for directory in (partition, layout.temporary(address.policy_index)):
                 # Create them durably: the write will find them, and it syncs only the directories that it creates.
                 self.fs.make_directories(directory)
-            with PartitionHashes(self.fs, partition).locked():
-                live = live_in(layout.object(address))
+            with PartitionHashes(self.fs, partition).locked(), self._other_records(address, True) as others:
+                live = live_in(layout.object(address), others)
                 refuse_newer(address.name, live, timestamp, data, touched)
-                now = self._boot_time()
+                now = self.boot_time()
                 path = layout.promise(address)
                 found = Promise.read(self.fs, path)
                 if found is not None and found.blocks_others(now):
@@ -199,14 +208,14 @@ class DiskEngine:
         with disk_errors(address.device):
             # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
             last = Promise.read(self.fs, layout.promise(address))
-            return unresolved_promises(last, Promise.read(self.fs, layout.earlier_promise(address)), self._boot_time())
+            return unresolved_promises(last, Promise.read(self.fs, layout.earlier_promise(address)), self.boot_time())
 
     def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
         if seen is None:
-            return self._quarantine_if(address, lambda: True)
-        return self._quarantine_if(address, lambda: self._data_timestamp(address) == seen)
+            return self.quarantine_if(address, lambda: True)
+        return self.quarantine_if(address, lambda: self._data_timestamp(address) == seen)
 
-    def _quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
+    def quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
         """Quarantines an object if still() confirms, under the partition's lock, that it is the corrupt version.
 
         Files are linked only under that lock, so a write that arrived after the corruption was detected is not
@@ -283,7 +292,7 @@ class DiskEngine:
         admission: WriteAdmission,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
-        file = AnonymousFile(self.fs, layout, address)
+        file = AnonymousFile(self.fs, layout, address, self._other_records)
         with disk_errors(address.device):
             try:
                 # A POST or DELETE usually targets an existing object.
@@ -320,7 +329,7 @@ class DiskEngine:
     def _boot(self) -> str:
         return boot_id()
 
-    def _boot_time(self) -> BootTime:
+    def boot_time(self) -> BootTime:
         return BootTime(self._boot, self._clock.monotonic())
 
     def _hash_of(self, name: str) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
+from collections.abc import Callable
 from typing import NamedTuple
 
 from objstore.core.timestamp import Timestamp
@@ -21,7 +22,7 @@ from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE_TIMESTAMP, Abse
 from objstore.storage.files import metadata
 from objstore.storage.files.metadata import BadMetadata, Metadata, OverflowMissing
 from objstore.storage.replicas import DamagedObject, NameMismatch
-from objstore.storage.resolve import NOTHING, LiveSet, ObjectFile, overflow_name, resolve
+from objstore.storage.resolve import LiveSet, ObjectFile, overflow_name, resolve
 
 MAX_LISTINGS = 5
 """The maximum number of times that a reader lists the directory of an object that is changing concurrently."""
@@ -104,8 +105,10 @@ def open_object(fs: Fs, directory: str, address: ObjectAddress) -> StoredObject 
     raise AssertionError("the last attempt returns or raises")
 
 
-def read_metadata(fs: Fs, directory: str, name: str) -> Metadata:
-    """Returns the metadata of one file. Raises BadMetadata or FileNotFoundError."""
+def read_metadata(fs: Fs, directory: str, name: str, fd: int | None = None) -> Metadata:
+    """Returns the metadata of one file, which may be open as `fd`. Raises BadMetadata or FileNotFoundError."""
+    if fd is not None:
+        return _metadata_of(fs, fd, directory, name)
     fd = fs.open_read(f"{directory}/{name}")
     try:
         return _metadata_of(fs, fd, directory, name)
@@ -116,7 +119,9 @@ def read_metadata(fs: Fs, directory: str, name: str) -> Metadata:
 def _open_live(fs: Fs, directory: str, address: ObjectAddress, live: LiveSet, data: ObjectFile) -> StoredObject:
     opened = _open_data(fs, directory, address, data.name)
     try:
-        headers, content_type_at = _effective(fs, directory, live, data, opened.metadata.headers)
+        headers, content_type_at = effective_headers(
+            lambda name: read_metadata(fs, directory, name).headers, live, data, opened.metadata.headers
+        )
     except BaseException:
         os.close(opened.fd)
         raise
@@ -147,16 +152,19 @@ def _open_data(fs: Fs, directory: str, address: ObjectAddress, name: str) -> _Op
     return _Open(fd, size, found)
 
 
-def _effective(
-    fs: Fs, directory: str, live: LiveSet, data: ObjectFile, headers: dict[str, str]
+def effective_headers(
+    headers_of: Callable[[str], dict[str, str]], live: LiveSet, data: ObjectFile, headers: dict[str, str]
 ) -> tuple[dict[str, str], Timestamp]:
-    """Returns the effective headers and the time at which their content type was set."""
+    """Returns the effective headers and the time at which their content type was set.
+
+    headers_of: Returns the headers of a POST, given its name.
+    """
     if live.meta is None:
         return metadata_merge.without_timestamps(headers), data.timestamp
-    posted = read_metadata(fs, directory, live.meta.name).headers
+    posted = headers_of(live.meta.name)
     typed, typed_by = posted, live.meta
     if live.content_type_meta is not None:
-        typed, typed_by = read_metadata(fs, directory, live.content_type_meta.name).headers, live.content_type_meta
+        typed, typed_by = headers_of(live.content_type_meta.name), live.content_type_meta
     newest = metadata_merge.posted_type(typed, typed_by.content_type or _stated(typed), data.timestamp)
     if newest is None:
         return metadata_merge.merged(headers, posted, None, data.timestamp), data.timestamp
@@ -176,9 +184,10 @@ def _metadata_of(fs: Fs, fd: int, directory: str, name: str) -> Metadata:
     return metadata.read(fs, fd, side_file)
 
 
-def live_in(directory: str) -> LiveSet:
-    """Returns the live set of a hash directory, which need not exist. Raises OSError."""
+def live_in(directory: str, others: tuple[str, ...] = ()) -> LiveSet:
+    """Returns the live set of a hash directory, which need not exist, and of other names. Raises OSError."""
     try:
-        return resolve(os.listdir(directory))
+        names = os.listdir(directory)
     except (FileNotFoundError, NotADirectoryError):
-        return NOTHING
+        return resolve(others)
+    return resolve({*names, *others} if others else names)

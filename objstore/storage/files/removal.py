@@ -16,7 +16,8 @@ are:
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from contextlib import suppress
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.hashes import INVALID, LOCK, LOCK_TIMEOUT_S, PICKLE, PartitionHashes
@@ -52,6 +53,19 @@ def remove_confirmed(
     except FileNotFoundError:
         return removed  # Another process has removed the whole partition.
     return removed
+
+
+def remove_superseded(fs: Fs, partition_path: str, hash_hex: str, names: Collection[str]) -> None:
+    """Durably removes files that a durable packed record has superseded or replaced. Raises LockTimeout or OSError."""
+    suffix = hash_hex[-3:]
+    directory = f"{partition_path}/{suffix}/{hash_hex}"
+    with suppress(FileNotFoundError), PartitionHashes(fs, partition_path).changing(suffix):
+        for name in sorted(names, reverse=True):  # Overflow files begin with a dot, and go after their owners.
+            fs.unlink(f"{directory}/{name}")
+        # The record may be removed later, and a power failure must not bring these files back then.
+        fs.sync_directory(directory)
+        if fs.remove_directory(directory):
+            fs.remove_directory(f"{partition_path}/{suffix}")
 
 
 def remove_partition(fs: Fs, partition_path: str) -> bool:

@@ -83,8 +83,12 @@ def confirm(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) ->
     if opened is None:
         return False
     opened.close()
-    directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
-    # The writer of these files may not have synced them. rsync does not.
+    sync_files(fs, f"{partition_path}/{hash_hex[-3:]}/{hash_hex}")
+    return True
+
+
+def sync_files(fs: Fs, directory: str) -> None:
+    """Syncs a hash directory and its files. Their writer may not have done so; rsync does not."""
     for name in _listed(directory):
         try:
             fd = fs.open_read(f"{directory}/{name}")
@@ -95,7 +99,6 @@ def confirm(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) ->
         finally:
             os.close(fd)
     fs.sync_directory(directory)
-    return True
 
 
 def sync_parents(fs: Fs, partition_path: str, hashes: Iterable[str]) -> None:

@@ -20,7 +20,8 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
 from mmap import PAGESIZE
 from types import TracebackType
 from typing import Self
@@ -51,11 +52,25 @@ MAX_LINK_ATTEMPTS = 3
 _NO_UNNAMED_FILES = frozenset({errno.EOPNOTSUPP, errno.EISDIR, errno.EINVAL})
 
 
+OtherRecords = Callable[[ObjectAddress, bool], AbstractContextManager[tuple[str, ...]]]
+"""Returns a context manager that yields the names of an object's records in another form, and keeps them from changing.
+
+It is entered under the partition's lock. The second argument says whether a promise is about to be given.
+"""
+
+
+def no_other_records(address: ObjectAddress, is_promise: bool) -> AbstractContextManager[tuple[str, ...]]:
+    return nullcontext(())
+
+
 class AnonymousFile:
     """A new file of one hash directory that is not linked into it yet."""
 
-    def __init__(self, fs: Fs, layout: DeviceLayout, address: ObjectAddress) -> None:
+    def __init__(
+        self, fs: Fs, layout: DeviceLayout, address: ObjectAddress, other_records: OtherRecords = no_other_records
+    ) -> None:
         self.fs = fs
+        self._other_records = other_records
         self.layout = layout
         self.address = address
         self.partition = layout.partition(address.policy_index, address.partition)
@@ -153,9 +168,12 @@ class AnonymousFile:
         promise = self.layout.promise(self.address)
         for attempt in range(MAX_LINK_ATTEMPTS):
             try:
-                with PartitionHashes(self.fs, self.partition).changing(self.address.suffix, unsynced):
+                with (
+                    PartitionHashes(self.fs, self.partition).changing(self.address.suffix, unsynced),
+                    self._other_records(self.address, False) as others,
+                ):
                     found = Promise.read(self.fs, promise)
-                    admission.check(found, self.address.name, lambda: live_in(self.directory))
+                    admission.check(found, self.address.name, partial(live_in, self.directory, others))
                     try:
                         self._link_or_replace(path)
                     except FileNotFoundError:

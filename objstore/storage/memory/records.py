@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from objstore.runtime.checksum import crc32c
 from objstore.storage import metadata_merge
 from objstore.storage.address import ObjectAddress
+from objstore.storage.body import BytesBody
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
 from objstore.storage.replicas import DamagedObject, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, ObjectFile, resolve
@@ -18,35 +18,6 @@ class MemoryFile:
 
     headers: dict[str, str]
     content: bytes = b""
-
-
-class MemoryBody:
-    def __init__(self, content: bytes) -> None:
-        self._content = content
-
-    @property
-    def fd(self) -> int | None:
-        return None
-
-    def pread(self, count: int, offset: int) -> bytes:
-        return self._content[offset : offset + count]
-
-    def preadinto(self, view: memoryview, offset: int) -> int:
-        data = self.pread(len(view), offset)
-        view[: len(data)] = data
-        return len(data)
-
-    def pread_cached(self, count: int, offset: int) -> bytes | None:
-        return self.pread(count, offset)
-
-    def readinto_cached(self, buffer: memoryview, offset: int) -> int | None:
-        return self.preadinto(buffer, offset)
-
-    def crc32c(self) -> int:
-        return crc32c(self._content)
-
-    def close(self) -> None:
-        return None
 
 
 @dataclass(slots=True)
@@ -78,7 +49,7 @@ class MemoryObject:
             content_type, typed_at = posted if posted else (None, typed_at)
             headers = metadata_merge.merged(data.headers, self.files[live.meta.name].headers, content_type, written_at)
         timestamp = live.meta.timestamp if live.meta else written_at
-        body = MemoryBody(data.content)
+        body = BytesBody(data.content)
         return StoredObject(address, timestamp, written_at, typed_at, len(data.content), headers, body)
 
     def open_replica(self) -> OpenReplica | None:
@@ -94,7 +65,7 @@ class MemoryObject:
         if meta is not None and live.content_type_meta is not None:
             typed = self.files[live.content_type_meta.name].headers
             meta |= {key: typed[key] for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP) if key in typed}
-        return OpenReplica(self.name, times, dict(data.headers), meta, MemoryBody(data.content), len(data.content))
+        return OpenReplica(self.name, times, dict(data.headers), meta, BytesBody(data.content), len(data.content))
 
     def _checked(self, file: ObjectFile) -> MemoryFile:
         data = self.files[file.name]

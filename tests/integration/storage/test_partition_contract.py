@@ -14,17 +14,27 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import Absent
 from objstore.storage.engines import EngineContext, engines_for, local_readers_for
 from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectTimestamps
 from objstore.storage.resolve import NOTHING, data_name
-from tests.support.objects import SECRETS, directory_of, make_address, make_disk_engine, make_memory_engine, put, ts
+from tests.support.objects import (
+    SECRETS,
+    directory_of,
+    make_address,
+    make_disk_engine,
+    make_memory_engine,
+    make_packed_engine,
+    put,
+    ts,
+)
 
-ADDRESS = make_address()
+ADDRESS = make_address(partition="0")
 HASH = ADDRESS.hash_hex
 AT = float(int(time.time()) - 3600)
 HOUR_NS = 3600 * 10**9
 
 
-@pytest.fixture(params=[make_disk_engine, make_memory_engine], ids=["disk", "memory"])
+@pytest.fixture(params=[make_disk_engine, make_packed_engine, make_memory_engine], ids=["disk", "packed", "memory"])
 def engine(request, tmp_path):
     return request.param(tmp_path, SystemClock())
 
@@ -33,7 +43,7 @@ def engine(request, tmp_path):
 def partition(engine):
     """The partition of ADDRESS, which holds that object."""
     put(engine, ADDRESS, at=AT)
-    return engine.partition("sda", 0, "5")
+    return engine.partition("sda", 0, "0")
 
 
 @pytest.fixture
@@ -41,13 +51,16 @@ def truncated(engine, partition, tmp_path):
     """The same partition, after the object has lost the end of its body."""
     if isinstance(engine, MemoryEngine):
         engine.drive("sda").find(ADDRESS).files[data_name(ts(AT))].content = b"he"
+    elif isinstance(engine, PackedEngine):
+        (volume,) = tmp_path.glob("sda/objects/packed/*.v1")
+        volume.write_bytes(volume.read_bytes().replace(b"hello", b"he\0\0\0"))
     else:
         os.truncate(directory_of(tmp_path, ADDRESS) / data_name(ts(AT)), 2)
     return partition
 
 
 def test_a_missing_partition_is_empty(engine):
-    partition = engine.partition("sda", 0, "5")
+    partition = engine.partition("sda", 0, "0")
     assert (partition.suffixes(), partition.inventory("abc"), partition.scan()) == ([], [], ([], []))
     assert (partition.open_replica(HASH), partition.stored_size(HASH)) == (None, None)
     assert (partition.live_sets([HASH]), partition.examine(HASH)) == ([NOTHING], Absent())
@@ -56,13 +69,13 @@ def test_a_missing_partition_is_empty(engine):
 
 
 def test_an_unknown_drive_is_refused(engine):
-    for method, rest in ((engine.partitions, ()), (engine.partition, ("5",)), (engine.change_tokens, ([5], 0.0))):
+    for method, rest in ((engine.partitions, ()), (engine.partition, ("0",)), (engine.change_tokens, ([0], 0.0))):
         with pytest.raises(DeviceUnavailable):
             method("sdz", 0, *rest)
 
 
 def test_a_stored_object_is_listed_in_its_own_policy(engine, partition):
-    assert (engine.partitions("sda", 0), engine.partitions("sda", 1)) == (["5"], [])
+    assert (engine.partitions("sda", 0), engine.partitions("sda", 1)) == (["0"], [])
     assert (partition.suffixes(), partition.scan()) == ([ADDRESS.suffix], ([HASH], []))
     (replica,) = partition.inventory(ADDRESS.suffix)
     assert (replica.hash_hex, replica.times) == (HASH, ObjectTimestamps(ts(AT)))
@@ -101,7 +114,7 @@ def test_the_audit_learns_the_name_from_the_object(partition):
 
 
 def test_the_audit_reports_corruption_and_leaves_the_quarantine_to_its_caller(engine, truncated):
-    with pytest.raises(AuditFailure, match="holds 2 bytes") as caught:
+    with pytest.raises(AuditFailure, match="holds 2 bytes|does not match its CRC32C") as caught:
         truncated.examine(HASH)
     assert caught.value.data == engine.live(ADDRESS).data
 
@@ -129,7 +142,7 @@ def test_a_recent_object_is_found_and_not_removed(partition, offset_ns, is_recen
 def test_the_replication_lock_has_one_owner_and_does_not_block_writes(engine, partition):
     with partition.replicating(0.0):
         put(engine, ADDRESS, at=AT + 1)
-        with pytest.raises(LockTimeout), engine.partition("sda", 0, "5").replicating(0.0):
+        with pytest.raises(LockTimeout), engine.partition("sda", 0, "0").replicating(0.0):
             pass
     with partition.replicating(0.0):
         assert engine.live(ADDRESS).timestamp == ts(AT + 1)
@@ -137,9 +150,9 @@ def test_the_replication_lock_has_one_owner_and_does_not_block_writes(engine, pa
 
 def test_the_change_token_stays_until_the_next_write(engine, partition):
     def token():
-        return engine.change_tokens("sda", 0, [5], time.time() + 60)[0]
+        return engine.change_tokens("sda", 0, [0], time.time() + 60)[0]
 
-    engine.hashes("sda", 0, "5")
+    engine.hashes("sda", 0, "0")
     before = token()
     assert is_same(token(), before)
     engine.delete(ADDRESS, ts(AT + 1))
@@ -147,8 +160,8 @@ def test_the_change_token_stays_until_the_next_write(engine, partition):
 
 
 def test_only_an_engine_with_directories_has_a_location_that_exists(engine, partition, tmp_path):
-    has_directories = not isinstance(engine, MemoryEngine)
-    assert partition.location(HASH).startswith(f"{tmp_path}/sda/objects/5/")
+    has_directories = not isinstance(engine, MemoryEngine | PackedEngine)
+    assert partition.location(HASH).startswith(f"{tmp_path}/sda/objects/0/")
     assert os.path.exists(partition.location(HASH)) == (partition.rsync_directory is not None) == has_directories
 
 
@@ -157,7 +170,7 @@ def test_each_policy_has_its_own_engine(tmp_path):
     policies = Policies([Policy(0, "gold", is_default=True), Policy(1, "tin", engine=MEMORY_ENGINE), Policy(2, "iron")])
     engines = engines_for(policies, EngineContext(Devices(tmp_path, mount_check=False), SECRETS, SystemClock(), Fs()))
     for index, engine in engines.items():
-        put(engine, make_address(policy_index=index))
-        assert engine.partitions("sda", index) == ["5"]
+        put(engine, make_address(partition="0", policy_index=index))
+        assert engine.partitions("sda", index) == ["0"]
     assert sorted(path.parts[-5] for path in tmp_path.rglob("*.data")) == ["objects", "objects-2"]
     assert local_readers_for(policies).keys() == {0, 2}

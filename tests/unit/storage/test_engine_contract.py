@@ -1,5 +1,7 @@
 """The contract of storage/engine.py, on every engine."""
 
+from functools import partial
+
 import pytest
 
 from objstore.core.errors import Conflict, DeviceUnavailable, LostPromise, Promised
@@ -8,10 +10,18 @@ from objstore.storage.engine import Absent
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.promises import HELD_S, KEPT_S
 from objstore.wire.consistency.promise import WriteOrder
+from tests.support import objects
 from tests.support.clock import SimClock
-from tests.support.objects import make_address, make_disk_engine, make_memory_engine, outbox_of, put, ts
+from tests.support.objects import make_disk_engine, make_memory_engine, make_packed_engine, outbox_of, put, ts
 
 NOW = 1_700_000_100.0
+ENGINES = {
+    "disk": make_disk_engine,
+    "packed": make_packed_engine,
+    "unpacking": partial(make_packed_engine, is_packing=False),
+    "memory": make_memory_engine,
+}
+make_address = partial(objects.make_address, partition="0")
 
 
 @pytest.fixture
@@ -19,9 +29,9 @@ def clock():
     return SimClock(NOW)
 
 
-@pytest.fixture(params=["disk", "memory"])
+@pytest.fixture(params=ENGINES)
 def engine(request, tmp_path, clock):
-    return make_disk_engine(tmp_path, clock) if request.param == "disk" else make_memory_engine(tmp_path, clock)
+    return ENGINES[request.param](tmp_path, clock)
 
 
 ADDRESS = make_address()
@@ -212,8 +222,8 @@ def test_an_unknown_device_is_refused(engine):
         lambda: engine.check_free_space("sdz", 1),
         lambda: engine.delete(address, ts(1)),
         lambda: engine.post(address, ts(1), {}, None),
-        lambda: engine.hashes("sdz", 0, "5"),
-        lambda: engine.invalidate("sdz", 0, "5", ["abc"]),
+        lambda: engine.hashes("sdz", 0, "0"),
+        lambda: engine.invalidate("sdz", 0, "0", ["abc"]),
         lambda: outbox_of(engine).defer("sdz", 0, "0" * 32, ts(1), DeferredUpdate("PUT", "a", "c", "o", {})),
     ]
     for call in calls:
@@ -233,8 +243,8 @@ class TestHashes:
             put(each, make_address("p"))
             each.post(ADDRESS, ts(1_700_000_001.0), {}, None)
             each.delete(make_address("q"), ts(1_700_000_001.0))
-        assert engine.hashes("sda", 0, "5") == other.hashes("sda", 0, "5")
-        assert len(engine.hashes("sda", 0, "5")) == 3
+        assert engine.hashes("sda", 0, "0") == other.hashes("sda", 0, "0")
+        assert len(engine.hashes("sda", 0, "0")) == 3
 
     @pytest.mark.parametrize(
         "change",
@@ -249,16 +259,16 @@ class TestHashes:
     )
     def test_every_change_changes_the_hash(self, engine, change):
         put(engine, ADDRESS)
-        before = engine.hashes("sda", 0, "5")
-        assert engine.hashes("sda", 0, "5") == before
+        before = engine.hashes("sda", 0, "0")
+        assert engine.hashes("sda", 0, "0") == before
         change(engine)
-        assert engine.hashes("sda", 0, "5") != before
+        assert engine.hashes("sda", 0, "0") != before
 
     def test_an_old_tombstone_is_reclaimed_when_its_suffix_is_hashed(self, engine, clock):
         engine.delete(ADDRESS, ts(NOW))
-        assert engine.hashes("sda", 0, "5")
+        assert engine.hashes("sda", 0, "0")
         clock.advance(604_801)
-        assert engine.hashes("sda", 0, "5", [ADDRESS.suffix]) == {}
+        assert engine.hashes("sda", 0, "0", [ADDRESS.suffix]) == {}
         assert engine.open(ADDRESS) == Absent(None)
 
 

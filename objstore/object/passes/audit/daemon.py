@@ -48,6 +48,7 @@ from objstore.object.passes.watchers import (
     guarded,
     load_watchers,
 )
+from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.checksum import EMPTY, crc32c, hasher
 from objstore.runtime.clock import Clock
@@ -121,13 +122,15 @@ class ObjectAuditor:
         fs: Fs | None = None,
         watchers: Sequence[Watcher] = (),
         shuffle: Callable[[list[str]], None] = random.shuffle,
+        part_power: Callable[[int], int | None] = lambda policy_index: None,
     ) -> None:
         self._settings = settings
         self._devices = devices
         self._policies = policies
         self._clock = clock
         self._fs = fs or Fs()
-        self._engines = engines_for(policies, EngineContext(devices, secrets, clock, self._fs, settings.reclaim_age))
+        context = EngineContext(devices, secrets, clock, self._fs, settings.reclaim_age, part_power=part_power)
+        self._engines = engines_for(policies, context)
         self._watchers = guarded(watchers)
         self._have_watchers_begun = False
         self._shuffle = shuffle
@@ -454,5 +457,11 @@ def factory(surroundings: DaemonContext[ObjectAuditorSettings]) -> ObjectAuditor
             [ConfigProblem(place, surroundings.name, "watchers", ", ".join(settings.watchers), "", str(error))]
         ) from None
     return ObjectAuditor(
-        settings, surroundings.devices, cluster.policies, cluster.secrets, surroundings.clock, watchers=watchers
+        settings,
+        surroundings.devices,
+        cluster.policies,
+        cluster.secrets,
+        surroundings.clock,
+        watchers=watchers,
+        part_power=part_powers(cluster.swift_dir, cluster.policies),
     )

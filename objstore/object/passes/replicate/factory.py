@@ -21,6 +21,7 @@ from objstore.replication.backfill import Backfill
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.replication.rsync_module import is_installed
+from objstore.ring.part_powers import part_powers
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
@@ -34,7 +35,14 @@ _log = logging.getLogger("objstore.object-replicator")
 def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectReplicator:
     settings, cluster, devices = surroundings.settings, surroundings.cluster, surroundings.devices
     fs = GreenFs()
-    context = EngineContext(devices, cluster.secrets, surroundings.clock, fs, settings.reclaim_age)
+    context = EngineContext(
+        devices,
+        cluster.secrets,
+        surroundings.clock,
+        fs,
+        settings.reclaim_age,
+        part_power=part_powers(cluster.swift_dir, cluster.policies),
+    )
     engines = engines_for(cluster.policies, context)
     threads = DeviceThreads(settings.threads_per_disk, devices.root)
     caller = BackendCaller(ConnectionPool(), settings.conn_timeout, settings.node_timeout)

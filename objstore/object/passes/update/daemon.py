@@ -34,6 +34,7 @@ from objstore.peers.container_rows import ContainerRows, RowResponse
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.ring.part_powers import part_powers
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
@@ -126,6 +127,7 @@ class ObjectUpdater:
     fs: Fs = field(default_factory=Fs)
     queue: ExpiryQueue | None = None
     name: str = "object-updater"
+    part_power: Callable[[int], int | None] = lambda policy_index: None
     _threads: DeviceThreads = field(init=False)
     _engines: Engines = field(init=False)
     _paces: dict[int, Pacer] = field(default_factory=dict, init=False)
@@ -137,7 +139,8 @@ class ObjectUpdater:
 
     def __post_init__(self) -> None:
         self._threads = DeviceThreads(2, self.devices.root)
-        self._engines = engines_for(self.policies, EngineContext(self.devices, self.secrets, self.clock, self.fs))
+        context = EngineContext(self.devices, self.secrets, self.clock, self.fs, part_power=self.part_power)
+        self._engines = engines_for(self.policies, context)
 
     # Job discovery
 
@@ -396,6 +399,7 @@ def factory(surroundings: DaemonContext[ObjectUpdaterSettings]) -> ObjectUpdater
             settings.interval,
         ),
         OldestPending(settings.async_tracker_max_entries, settings.async_tracker_dump_count),
+        part_power=part_powers(cluster.swift_dir, cluster.policies),
         queue=ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         ),

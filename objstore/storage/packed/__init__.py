@@ -1,0 +1,19 @@
+"""The engine that packs small objects into a few large files per drive and policy. See doc/formats/packed.md.
+
+Bodies of up to 64 KiB, their POSTs and all tombstones are records in a log. Larger bodies stay with the file engine.
+The live set of an object is resolve() over the names of both forms.
+
+    records, volumes, head      the files of the log
+    rows, index, tail           where the live records of each object are
+    view                        a process's read-only, current picture of one log
+    log, recovery               appends, and the repair of whatever a crash or a fault has left
+    compaction                  erasing dead records and reclaiming their space
+
+    objects, batch, writer      reads and writes of objects, in either form
+    drive                       one policy on one drive: its log together with its files
+    stored_partition, bulk      replication and audit
+    conversion                  moving objects from one form to the other
+    engine, local_reader, inspection      the interfaces of storage/
+
+A thread that needs both a partition's lock and the log's lock takes the partition's first.
+"""

@@ -1,0 +1,104 @@
+"""The PackedObjects of the packed engine (storage/packing.py)."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+from hashlib import blake2b
+
+from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.storage.address import is_suffix
+from objstore.storage.files import removal
+from objstore.storage.outbox import intent_markers
+from objstore.storage.packed.drive import PolicyDrive
+from objstore.storage.packed.objects import file_names
+from objstore.storage.packed.rows import ENTRY, entries_of, names_of
+from objstore.storage.packing import DIGEST_BYTES
+from objstore.storage.replicas import ObjectReplica, times_of
+from objstore.storage.resolve import resolve
+
+NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class BulkAccess:
+    drive: PolicyDrive
+
+    def digest(self, partition: str) -> bytes:
+        drive = self.drive
+        space = drive.key_space(partition, drive.log.checked_view())
+        sums = (0, 0) if space is None else space[0].sums(*space[1:])
+        hashes = drive.files.hashes(drive.device, drive.policy_index, partition, relist=True)
+        return blake2b(repr((sums, sorted(hashes.items()))).encode(), digest_size=DIGEST_BYTES).digest()
+
+    def inventory(self, partition: str) -> list[ObjectReplica]:
+        file_suffixes, found = self._file_suffixes(partition), []
+        for key, row in self.drive.partition_rows(partition).items():
+            hash_hex, packed = key.hex(), names_of(row)
+            files = file_names(self.drive.directory(partition, hash_hex)) if hash_hex[-3:] in file_suffixes else ()
+            names = tuple(sorted({*packed, *files})) if files or len(packed) > 1 else packed
+            live = resolve(names)
+            base = live.data or live.tombstone
+            if base is not None and base.name in packed and (times := times_of(live)) is not None:
+                found.append(ObjectReplica(hash_hex, times, names))
+        return found
+
+    def is_all_packed(self, partition: str) -> bool:
+        return not self._file_suffixes(partition)
+
+    def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+        view, by_key = self.drive.log.view(), {bytes.fromhex(each[1]): each for each in objects}
+        rows = {} if view is None else view.rows_of(list(by_key))
+        return [by_key[key] for _, key in sorted((ENTRY.unpack_from(row)[0], key) for key, row in rows.items() if row)]
+
+    def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
+        drive, confirmed = self.drive, list(confirmed)
+        # Superseded files go first, or they would become live when the records are removed.
+        file_suffixes = self._file_suffixes(partition)
+        for replica in confirmed:
+            if replica.hash_hex[-3:] in file_suffixes:
+                drive.settle(drive.address(partition, replica.hash_hex))
+        removed, in_files = self._remove_records(partition, confirmed, unsafe_since_ns)
+        by_suffix = defaultdict[str, list[ObjectReplica]](list)
+        for replica in in_files:
+            by_suffix[replica.hash_hex[-3:]].append(replica)
+        for suffix, replicas in by_suffix.items():
+            removed += removal.remove_confirmed(drive.fs, f"{drive.top}/{partition}", suffix, replicas, unsafe_since_ns)
+        return removed
+
+    def _remove_records(
+        self, partition: str, confirmed: list[ObjectReplica], unsafe_since_ns: int | None
+    ) -> tuple[int, list[ObjectReplica]]:
+        """Returns the number of objects that are gone, and the files that remain to be removed."""
+        drive = self.drive
+        if not confirmed or drive.log.view() is None:
+            return 0, confirmed
+        removed, in_files = 0, []
+        with drive.log.begin() as transaction:
+            for replica in confirmed:
+                parts = drive.look_within(transaction, drive.address(partition, replica.hash_hex))
+                if not parts.row or not drive.holds(partition, parts.key):
+                    in_files.append(replica)
+                    continue
+                if parts.names != replica.names or not replica.is_understood or parts.live.obsolete:
+                    continue
+                if unsafe_since_ns is not None and (
+                    is_written_since(parts.row, unsafe_since_ns)
+                    or (parts.files and intent_markers.changed_ns(parts.directory) >= unsafe_since_ns)
+                ):
+                    continue
+                transaction.keep(parts.key)
+                if parts.files:
+                    in_files.append(ObjectReplica(replica.hash_hex, replica.times, parts.files))
+                else:
+                    removed += 1
+        return removed, in_files
+
+    def _file_suffixes(self, partition: str) -> set[str]:
+        return set(filter(is_suffix, file_names(f"{self.drive.top}/{partition}")))
+
+
+def is_written_since(row: bytes, since_ns: int) -> bool:
+    """Returns whether a record of the row may have been written at or after a wall-clock time."""
+    return any((entry.written_ticks + 1) * NS_PER_TICK > since_ns for entry in entries_of(row).values())

@@ -1,0 +1,201 @@
+"""One policy on one drive: its log together with its files, and the operations that concern both forms of an object."""
+
+from __future__ import annotations
+
+import os
+import uuid
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from functools import partial
+
+from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCollision
+from objstore.core.hashing import HashSecrets
+from objstore.runtime.disk.errors import disk_errors
+from objstore.storage.address import ObjectAddress, is_partition
+from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.files import removal, replica
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.metadata import BadMetadata
+from objstore.storage.packed.log import Log, Transaction
+from objstore.storage.packed.objects import ObjectParts, consistently, file_names, look_up
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of
+from objstore.storage.packed.view import LogView
+from objstore.storage.replicas import DamagedObject, NameMismatch
+from objstore.storage.resolve import overflow_owner
+
+
+class PolicyDrive:
+    """The objects of one policy on one drive. Unless a method says otherwise, its caller must hold no lock.
+
+    is_packing: Whether small objects belong in the log. Otherwise every object belongs in files.
+    """
+
+    def __init__(
+        self,
+        device: str,
+        policy_index: int,
+        layout: DeviceLayout,
+        log: Log,
+        files: DiskEngine,
+        secrets: HashSecrets,
+        is_packing: bool,
+    ) -> None:
+        self.device = device
+        self.policy_index = policy_index
+        self.layout = layout
+        self.top = layout.data(policy_index)
+        self.log = log
+        self.fs = log.fs
+        self.files = files
+        self.secrets = secrets
+        self.is_packing = is_packing
+
+    # Lookups
+
+    def directory(self, partition: str, hash_hex: str) -> str:
+        return f"{self.top}/{partition}/{hash_hex[-3:]}/{hash_hex}"
+
+    def address(self, partition: str, hash_hex: str) -> ObjectAddress:
+        return ObjectAddress(self.device, partition, self.policy_index, "", hash_hex)
+
+    def look(self, address: ObjectAddress) -> ObjectParts:
+        _, partition, _, _, hash_hex = address
+        directory = f"{self.top}/{partition}/{hash_hex[-3:]}/{hash_hex}"
+        return look_up(self.fs, self.log.view, bytes.fromhex(hash_hex), directory)
+
+    def look_within(self, transaction: Transaction, address: ObjectAddress) -> ObjectParts:
+        """Works like look(), for the holder of the log's lock."""
+        key, directory = bytes.fromhex(address.hash_hex), self.directory(address.partition, address.hash_hex)
+        return ObjectParts(self.fs, key, transaction.row(key), transaction.read, directory, file_names(directory))
+
+    def power(self) -> int:
+        """Returns the partition power. Raises DeviceUnavailable without a ring."""
+        power = self.log.power()
+        if power is None:
+            raise DeviceUnavailable(self.device, f"packed objects need the ring of policy {self.policy_index}")
+        return power
+
+    def key_space(self, partition: str, view: LogView | None) -> tuple[LogView, int, int] | None:
+        """Returns the view, the number of a partition and the power, or None if the partition can have no records."""
+        if view is None or not is_partition(partition):
+            return None
+        power = self.power()
+        return (view, int(partition), power) if int(partition) < 1 << power else None
+
+    def holds(self, partition: str, key: bytes) -> bool:
+        """Returns whether a key is in a partition's range. Files may be in a partition of an earlier power."""
+        return str(int.from_bytes(key[:4]) >> 32 - self.power()) == partition
+
+    def partition_rows(self, partition: str) -> dict[bytes, bytes]:
+        space = self.key_space(partition, self.log.view())
+        return {} if space is None else space[0].partition_rows(*space[1:])
+
+    def has_no_files(self) -> bool:
+        """Returns True if the log's is the only subdirectory. Not every file system counts them in st_nlink."""
+        return os.stat(self.top).st_nlink == 3
+
+    def hash_of(self, path: str) -> str:
+        parts = path.split("/", 3)
+        return self.secrets.hash_path(*parts[1:]) if len(parts) == 4 and not parts[0] else ""
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        """Implements Engine.open()."""
+        with disk_errors(self.device):
+            try:
+                return self.look(address).open(address)
+            except (DamagedObject, NameMismatch, OSError, BadMetadata):
+                return self._open_carefully(address)
+
+    def _open_carefully(self, address: ObjectAddress) -> StoredObject | Absent:
+        try:
+            return consistently(partial(self.look, address), lambda parts: parts.open(address))
+        except DamagedObject as error:
+            reason = error.reason
+        except NameMismatch as error:
+            if self.hash_of(error.name) == address.hash_hex:
+                raise NameCollision(address.name) from None
+            reason = f"holds {error.name!r}, which belongs elsewhere"
+        self.quarantine_if(address, lambda parts: _is_damaged(parts, address))
+        raise Corrupt(self.directory(address.partition, address.hash_hex), reason)
+
+    # Changes
+
+    def settle(self, address: ObjectAddress, written: str = "") -> None:
+        """Removes the records and files of an object that the other form supersedes.
+
+        written: The name of a file that was just written, which replaces a record of the same name.
+        """
+        parts = self.look(address)
+        if not parts.row or not parts.files:
+            return
+        if not set(names_of(parts.row)) <= set(parts.live.names) - {written}:
+            if not written:
+                self.sync_files(address)
+            with self.log.begin() as transaction:
+                now = self.look_within(transaction, address)
+                kept = set(names_of(now.row)) & set(now.live.names) - {written}
+                if (now.row, now.files) == (parts.row, parts.files):
+                    transaction.keep(now.key, sorted(kept))
+        self.remove_files(address, parts.live.obsolete)
+
+    def settle_after(self, address: ObjectAddress, written: str) -> None:
+        """Settles an object after a durable write of a file. If that fails, hashing the suffix makes up for it."""
+        with suppress(OSError, DomainError):
+            self.settle(address, written)
+
+    def sync_files(self, address: ObjectAddress) -> None:
+        """Makes an object's files durable before a record is removed in reliance on them. rsync does not sync."""
+        partition = f"{self.top}/{address.partition}"
+        with suppress(FileNotFoundError):
+            replica.sync_files(self.fs, self.directory(address.partition, address.hash_hex))
+            replica.sync_parents(self.fs, partition, [address.hash_hex])
+
+    def remove_files(self, address: ObjectAddress, names: Collection[str]) -> None:
+        """Durably removes those of an object's files that have these names, with their overflow files."""
+        present = file_names(self.directory(address.partition, address.hash_hex))
+        if doomed := [name for name in present if name in names or overflow_owner(name) in names]:
+            removal.remove_superseded(self.fs, f"{self.top}/{address.partition}", address.hash_hex, doomed)
+
+    def quarantine_if(self, address: ObjectAddress, is_corrupt: Callable[[ObjectParts], bool]) -> str | None:
+        """Quarantines both forms of an object if is_corrupt() confirms that under the lock. Returns its new place."""
+        # The loss of a whole volume needs recovery instead. Superseded parts go first, or they would become live.
+        view = self.log.checked_view(at_once=True)
+        self.settle(address)
+        place = None
+        if view is None:
+            parts = self.look(address)
+            if not is_corrupt(parts):
+                return None
+        else:
+            with self.log.begin() as transaction:
+                parts = self.look_within(transaction, address)
+                if not is_corrupt(parts):
+                    return None
+                if parts.row:
+                    place = self._copy_to_quarantine(transaction.view, parts)
+                    transaction.keep(parts.key)
+        return self.files.quarantine_if(address, lambda: file_names(parts.directory) == parts.files) or place
+
+    def _copy_to_quarantine(self, view: LogView, parts: ObjectParts) -> str:
+        place = f"{self.layout.quarantine(self.policy_index)}/{parts.key.hex()}"
+        if os.path.lexists(place):
+            place = f"{place}-{uuid.uuid4().hex}"
+        self.fs.make_directories(place)
+        for name, entry in entries_of(parts.row).items():
+            file = view.volume_file(entry.position >> OFFSET_BITS)
+            data = b"" if file is None else os.pread(file.fd, entry.size, entry.position & OFFSET_MASK)
+            self.fs.create_file(f"{place}/{name}.record", data, 0o600)
+        return place
+
+
+def _is_damaged(parts: ObjectParts, address: ObjectAddress) -> bool:
+    try:
+        found = parts.open(address)
+    except (DamagedObject, NameMismatch, BadMetadata):
+        return True
+    except FileNotFoundError:
+        return file_names(parts.directory) == parts.files
+    if not isinstance(found, Absent):
+        found.close()
+    return False

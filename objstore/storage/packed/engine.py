@@ -1,0 +1,275 @@
+"""The Engine that packs small objects, and leaves the others to the file engine."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
+from hashlib import blake2b
+
+from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
+from objstore.core.hashing import HashSecrets
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
+from objstore.runtime.disk.errors import disk_errors
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import Absent, Batch, StoredObject, Writer, WriteSettings
+from objstore.storage.files.engine import DiskEngine
+from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.packed.batch import GroupCommit, PackedBatch, posted_headers
+from objstore.storage.packed.bulk import BulkAccess
+from objstore.storage.packed.drive import PolicyDrive
+from objstore.storage.packed.hashes import expired_keys, suffix_hashes
+from objstore.storage.packed.log import Log
+from objstore.storage.packed.objects import base_timestamp
+from objstore.storage.packed.records import BODY_BYTES_MAX
+from objstore.storage.packed.rows import names_of
+from objstore.storage.packed.stored_partition import PackedPartition
+from objstore.storage.packed.writer import PackedWriter
+from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules
+from objstore.storage.replicas import ScrubResult
+from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
+from objstore.storage.separate_writes import SeparateWrites
+from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+
+_POSITION = struct.Struct("<Q")
+
+
+class PackedEngine:
+    """The Engine for the drives of one node.
+
+    part_power: Returns the partition power of a policy's ring, or None without a ring. Nothing is packed then.
+    is_packing: Whether small objects belong in the log. If not, the engine still reads it, but writes files.
+    reserve: The free space that uploads may not use.
+    reclaim_age_s: How long tombstones are kept.
+    """
+
+    def __init__(
+        self,
+        devices: Devices,
+        secrets: HashSecrets,
+        clock: Clock,
+        part_power: Callable[[int], int | None],
+        *,
+        is_packing: bool = True,
+        fs: Fs | None = None,
+        reserve: Reserve = NO_RESERVE,
+        reclaim_age_s: float = RECLAIM_AGE_S,
+        settings: WriteSettings | None = None,
+    ) -> None:
+        self.devices = devices
+        self.fs = fs or Fs()
+        self._secrets = secrets
+        self._clock = clock
+        self._part_power = part_power
+        self._is_packing = is_packing
+        self._reclaim_age_s = reclaim_age_s
+        self._files = DiskEngine(
+            devices,
+            secrets,
+            clock,
+            fs=self.fs,
+            reserve=reserve,
+            reclaim_age_s=reclaim_age_s,
+            settings=settings,
+            other_records=self._records_locked,
+        )
+        self._drives: dict[tuple[str, int], tuple[PolicyDrive, GroupCommit]] = {}
+
+    # Objects
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        return self.drive(address.device, address.policy_index).open(address)
+
+    def live(self, address: ObjectAddress) -> LiveSet:
+        with disk_errors(address.device):
+            return resolve(self.drive(address.device, address.policy_index).look(address).names)
+
+    def check_free_space(self, device: str, incoming_bytes: int) -> None:
+        self._files.check_free_space(device, incoming_bytes)
+
+    def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
+        drive = self.drive(address.device, address.policy_index)
+        writer = PackedWriter(self, drive, address, is_new=not self.live(address).names)
+        if not self._is_packing or (size_bytes or 0) > BODY_BYTES_MAX:
+            writer.use_file(size_bytes)
+        else:
+            self._files.free_space.check(drive.layout.path, size_bytes or 0)
+        return writer
+
+    def store(
+        self,
+        address: ObjectAddress,
+        body: bytes | bytearray | memoryview,
+        crc: int,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        *,
+        next_part_power: int | None = None,
+        order: WriteOrder = WriteOrder.BY_DATE,
+    ) -> None:
+        drive, name = self.drive(address.device, address.policy_index), data_name(timestamp)
+        if self._is_packing and len(body) <= BODY_BYTES_MAX:
+            self._files.free_space.take(drive.layout.path, len(body))
+            if self._add(address, name, headers, bytes(body), crc, timestamp, order):
+                return
+        self._files.store(address, body, crc, timestamp, headers, next_part_power=next_part_power, order=order)
+        drive.settle_after(address, name)
+
+    def post(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        content_type_timestamp: Timestamp | None,
+        *,
+        next_part_power: int | None = None,
+        order: WriteOrder = WriteOrder.BY_DATE,
+    ) -> None:
+        drive, name = self.drive(address.device, address.policy_index), meta_name(timestamp, content_type_timestamp)
+        stored = posted_headers(timestamp, headers, content_type_timestamp)
+        with disk_errors(address.device):
+            # A POST follows its data even while unpacking, because the hashes of files ignore a POST without data.
+            may_pack = self._is_packing or bool(drive.look(address).row)
+        if may_pack and self._add(address, name, stored, b"", 0, timestamp, order):
+            return
+        self._files.post(
+            address, timestamp, headers, content_type_timestamp, next_part_power=next_part_power, order=order
+        )
+        drive.settle_after(address, name)
+
+    def delete(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        *,
+        next_part_power: int | None = None,
+        order: WriteOrder = WriteOrder.BY_DATE,
+    ) -> None:
+        drive, name = self.drive(address.device, address.policy_index), tombstone_name(timestamp)
+        if self._is_packing and self._add(address, name, {}, b"", 0, timestamp, order):
+            return
+        self._files.delete(address, timestamp, next_part_power=next_part_power, order=order)
+        drive.settle_after(address, name)
+
+    def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
+        drive = self.drive(device, policy_index)
+        return PackedBatch(drive) if self._is_packing else nullcontext(SeparateWrites(self))
+
+    def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
+        self._files.promise(address, timestamp, data, touched)
+
+    def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
+        self._files.withdraw(address, timestamp)
+
+    def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
+        return self._files.unresolved_promises(address)
+
+    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
+        drive = self.drive(address.device, address.policy_index)
+        with disk_errors(address.device):
+            return drive.quarantine_if(address, lambda parts: seen is None or base_timestamp(parts) == seen)
+
+    # Partitions
+
+    def hashes(
+        self,
+        device: str,
+        policy_index: int,
+        partition: str,
+        recalculate: Collection[str] = (),
+        *,
+        relist: bool = False,
+    ) -> dict[str, str]:
+        drive = self.drive(device, policy_index)
+        if not (partition.isascii() and partition.isdigit()):
+            return {}
+        with disk_errors(device):
+            drive.log.checked_view()
+            return suffix_hashes(drive, partition, self._rules(), recalculate, relist)
+
+    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
+        found = self._files.overlooked(device, policy_index, partition, is_quick=is_quick)
+        if is_quick:
+            return found
+        with disk_errors(device):
+            expired = expired_keys(self.drive(device, policy_index).partition_rows(partition), self._rules())
+        return ScrubResult(tuple(sorted({*found.suffixes, *(key.hex()[-3:] for key in expired)})), found.looks + 1)
+
+    def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
+        self._files.invalidate(device, policy_index, partition, suffixes)
+
+    def partitions(self, device: str, policy_index: int) -> list[str]:
+        drive = self.drive(device, policy_index)
+        view = drive.log.checked_view()
+        packed = () if view is None else view.partitions(drive.power())
+        return list({*self._files.partitions(device, policy_index), *map(str, packed)})
+
+    def partition(self, device: str, policy_index: int, partition: str) -> PackedPartition:
+        files = self._files.partition(device, policy_index, partition)
+        return PackedPartition(self.drive(device, policy_index), partition, files)
+
+    def packed(self, device: str, policy_index: int) -> BulkAccess:
+        return BulkAccess(self.drive(device, policy_index))
+
+    def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
+        drive = self.drive(device, policy_index)
+        with disk_errors(device):
+            view = drive.log.checked_view()
+            of_files = self._files.change_tokens(device, policy_index, partitions, now_s)
+            if view is None:
+                return of_files
+            power = drive.power()
+            log = repr((view.identity, view.head.epoch, power)).encode()
+            return [
+                blake2b(log + _POSITION.pack(position) + token, digest_size=TOKEN_BYTES).digest()
+                if token != UNSTABLE
+                else UNSTABLE
+                for position, token in zip(view.last_changes(partitions, power), of_files, strict=True)
+            ]
+
+    def drive(self, device: str, policy_index: int) -> PolicyDrive:
+        """Returns the objects of a policy on a drive. It checks only the drive. Raises DeviceUnavailable."""
+        path = self.devices.path(device)
+        known = self._drives.get((device, policy_index))
+        if known is None:
+            layout = DeviceLayout(path)
+            log = Log(self.fs, self._clock, layout, policy_index, partial(self._part_power, policy_index))
+            drive = PolicyDrive(device, policy_index, layout, log, self._files, self._secrets, self._is_packing)
+            known = self._drives.setdefault((device, policy_index), (drive, GroupCommit(drive)))
+        return known[0]
+
+    def _add(
+        self,
+        address: ObjectAddress,
+        name: str,
+        headers: Mapping[str, str],
+        body: bytes,
+        crc: int,
+        timestamp: Timestamp,
+        order: WriteOrder,
+    ) -> bool:
+        """Durably writes a record, or returns False if the write must become a file."""
+        drive, group = self._drives[address.device, address.policy_index]
+        with disk_errors(address.device):
+            return drive.log.power() is not None and group.write(
+                lambda writes: writes.add(address, name, headers, body, crc, timestamp, order)
+            )
+
+    @contextmanager
+    def _records_locked(self, address: ObjectAddress, is_promise: bool) -> Iterator[tuple[str, ...]]:
+        """Holds the log's lock while the file engine links a file or gives a promise. Yields the object's records."""
+        log = self.drive(address.device, address.policy_index).log
+        if (not self._is_packing or log.power() is None) and log.view() is None:
+            yield ()
+            return
+        with log.begin() as transaction:
+            if is_promise:
+                transaction.note_promise()
+            yield names_of(transaction.row(bytes.fromhex(address.hash_hex)))
+
+    def _rules(self) -> CleaningRules:
+        return CleaningRules(self._clock.now(), self._reclaim_age_s)

@@ -1,0 +1,251 @@
+"""The index of a log: a SQLite database that covers the log up to a checkpoint, and can be rebuilt from it.
+
+    objects       the row (rows.py) of each object, ordered by key, so that a partition is a range
+    replaced      former rows, whose dead records have not been erased yet (compaction.py)
+    volumes       the dead bytes of each volume
+    partitions    the position of each partition's last change, for the partition power in `progress`
+    progress      the checkpoint, the partition power, and the position that stands in for a missing partition
+
+Only the holder of the log's lock writes the index, and it merges a whole tail at once. SQLite has no checksums, so each
+row of `objects` carries its own. Every error is raised as an OSError.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import sqlite3
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from itertools import chain
+from typing import Any, NamedTuple
+from urllib.parse import quote
+from zlib import crc32
+
+from objstore.storage.packed.rows import fingerprint
+from objstore.storage.packed.tail import Tail
+
+PREFIX = "index-"
+_SCHEMA = """
+CREATE TABLE objects (key BLOB PRIMARY KEY, row BLOB, crc INTEGER, fingerprint INTEGER) WITHOUT ROWID;
+CREATE TABLE replaced (key BLOB, row BLOB);
+CREATE TABLE volumes (number INTEGER PRIMARY KEY, dead_bytes INTEGER);
+CREATE TABLE partitions (number INTEGER PRIMARY KEY, changed INTEGER);
+CREATE TABLE progress (checkpoint INTEGER, power INTEGER, floor INTEGER);
+CREATE TRIGGER updated AFTER UPDATE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row); END;
+CREATE TRIGGER deleted AFTER DELETE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row); END;
+"""
+_UPSERT = (
+    "INSERT INTO objects VALUES {} ON CONFLICT (key) "
+    "DO UPDATE SET row = excluded.row, crc = excluded.crc, fingerprint = excluded.fingerprint"
+)
+_ADD_DEAD = (
+    "INSERT INTO volumes VALUES {} ON CONFLICT (number) DO UPDATE SET dead_bytes = dead_bytes + excluded.dead_bytes"
+)
+_SUMS = "SELECT count(*), sum(fingerprint >> 32), sum(fingerprint & 4294967295) FROM objects WHERE "
+_ROWS_AT_ONCE = 240
+"""The rows of one statement, within the 999 parameters of older SQLites. Each statement releases the GIL."""
+_READ_CACHE_KIB, _WRITE_CACHE_KIB = 256, 1024
+_BUSY_S = 2.0
+_ENVIRONMENT = ("SQLITE_IOERR", "SQLITE_BUSY", "SQLITE_LOCKED", "SQLITE_READONLY", "SQLITE_NOMEM", "SQLITE_PROTOCOL")
+"""The errors that say nothing about the content of the database."""
+
+
+class IndexDamaged(OSError):
+    """The index is missing, corrupt or contradicts the log, and must be rebuilt."""
+
+    def __init__(self, path: str, reason: object) -> None:
+        super().__init__(errno.EIO, f"the index is damaged: {reason}", path)
+
+
+class Progress(NamedTuple):
+    """The single row of `progress`. `floor` is at or after the last change of every partition without a row."""
+
+    checkpoint: int
+    power: int
+    floor: int
+
+
+def index_path(directory: str, epoch: int) -> str:
+    return f"{directory}/{PREFIX}{epoch:016x}.db"
+
+
+def key_range(partition: int, power: int) -> tuple[bytes, bytes]:
+    """Returns the first and the last key of a partition."""
+    shift = 128 - power
+    return (partition << shift).to_bytes(16), (((partition + 1) << shift) - 1).to_bytes(16)
+
+
+class Index:
+    """One connection, which one thread at a time may use. It is closed with its last reference.
+
+    is_damaged: Whether any call has raised IndexDamaged.
+    """
+
+    def __init__(self, path: str, connection: sqlite3.Connection) -> None:
+        self.path = path
+        self.is_damaged = False
+        self._connection = connection
+        self._execute = connection.cursor().execute
+
+    def __del__(self) -> None:
+        self._connection.close()
+
+    @classmethod
+    def open(cls, path: str, *, is_writer: bool = False, is_new: bool = False) -> Index:
+        uri = f"file:{quote(path)}?mode={'rwc' if is_new else 'rw'}"
+        try:
+            connection = sqlite3.connect(uri, _BUSY_S, isolation_level=None, check_same_thread=False, uri=True)
+        except sqlite3.Error as error:
+            raise _translated(path, error) from None
+        index = cls(path, connection)
+        index._all(f"PRAGMA cache_size = -{_WRITE_CACHE_KIB if is_writer else _READ_CACHE_KIB}")
+        # Compaction relies on a checkpoint, so a power failure must not undo one.
+        index._all("PRAGMA synchronous = FULL")
+        return index
+
+    @classmethod
+    def create(cls, path: str, checkpoint: int, power: int) -> Index:
+        index = cls.open(path, is_writer=True, is_new=True)
+        index._all("PRAGMA journal_mode = WAL")
+        with index._transaction("IMMEDIATE"):
+            for statement in _SCHEMA.strip().splitlines():
+                index._all(statement)
+            index._all("INSERT INTO progress VALUES (?, ?, 0)", (checkpoint, power))
+        return index
+
+    # Reading
+
+    def row(self, key: bytes) -> bytes:
+        try:
+            found = self._execute("SELECT row, crc FROM objects WHERE key = ?", (key,)).fetchone()
+            if found is None:
+                return b""
+            row: bytes = found[0]
+            if crc32(key + row) == found[1]:
+                return row
+        except (sqlite3.Error, TypeError) as error:
+            raise self._failure(error) from None
+        raise self._failure("a row does not match its checksum")
+
+    def rows(self, first: bytes, last: bytes, limit: int = -1) -> dict[bytes, bytes]:
+        """Returns the rows of a range of keys, in order."""
+        query = "SELECT key, row, crc FROM objects WHERE key BETWEEN ? AND ? LIMIT ?"
+        return self._checked(self._all(query, (first, last, limit)))
+
+    def rows_of(self, keys: Sequence[bytes]) -> dict[bytes, bytes]:
+        """Returns the rows of those keys that have one."""
+        return self._checked(self._among("SELECT key, row, crc FROM objects WHERE key IN ({})", keys))
+
+    def sums(self, first: bytes, last: bytes, without: Sequence[bytes]) -> tuple[int, int]:
+        """Returns the number of rows in a range of keys, and the sum of their fingerprints, omitting some keys."""
+        with self._transaction("DEFERRED"):
+            ((count, high, low),) = self._all(_SUMS + "key BETWEEN ? AND ?", (first, last))
+            total = (high << 32) + low if count else 0
+            for omitted, high, low in self._among(_SUMS + "key IN ({})", without):
+                count, total = count - omitted, total - ((high << 32) + low if omitted else 0)
+        return count, total
+
+    def progress(self) -> Progress:
+        found = self._all("SELECT checkpoint, power, floor FROM progress")
+        if len(found) != 1 or not all(isinstance(value, int) for value in found[0]):
+            raise self._failure("it has no checkpoint")
+        return Progress(*found[0])
+
+    def changes(self) -> tuple[Progress, dict[int, int]]:
+        """Returns the progress, and the position of each partition's last change."""
+        with self._transaction("DEFERRED"):
+            return self.progress(), dict(self._all("SELECT number, changed FROM partitions"))
+
+    def dead_bytes(self) -> dict[int, int]:
+        return dict(self._all("SELECT number, dead_bytes FROM volumes"))
+
+    def replaced(self, limit: int) -> list[tuple[int, bytes, bytes]]:
+        """Returns the number, key and row of the oldest replaced rows."""
+        return self._all("SELECT rowid, key, row FROM replaced ORDER BY rowid LIMIT ?", (limit,))
+
+    def replaced_among(self, keys: Sequence[bytes]) -> set[bytes]:
+        return {key for (key,) in self._among("SELECT key FROM replaced WHERE key IN ({})", keys)}
+
+    # Writing
+
+    def merge(self, tail: Tail, power: int, changed: Mapping[int, int]) -> None:
+        """Moves the checkpoint to the end of a tail. `changed` is the position of each partition's last change."""
+        rows = sorted(tail.rows.items())
+        with self._transaction("IMMEDIATE"):
+            before = self.progress()
+            if before.power != power:
+                self._all("DELETE FROM partitions")
+            self._insert(_UPSERT, [(key, row, crc32(key + row), fingerprint(key, row)) for key, row in rows if row])
+            self._among("DELETE FROM objects WHERE key IN ({})", [key for key, row in rows if not row])
+            self._insert("INSERT INTO replaced VALUES {}", tail.replaced)
+            self._insert(_ADD_DEAD, list(tail.dead_bytes.items()))
+            self._insert("INSERT OR REPLACE INTO partitions VALUES {}", list(changed.items()))
+            floor = before.floor if before.power == power else before.checkpoint
+            self._all("UPDATE progress SET checkpoint = ?, power = ?, floor = ?", (tail.end, power, floor))
+
+    def note_erased(self, last_number: int, dead_bytes: Mapping[int, int], volumes: Collection[int]) -> None:
+        """Forgets the replaced rows up to a number, counts their dead bytes, and forgets all but these volumes."""
+        with self._transaction("IMMEDIATE"):
+            self._all("DELETE FROM replaced WHERE rowid <= ?", (last_number,))
+            self._insert(_ADD_DEAD, list(dead_bytes.items()))
+            self._among("DELETE FROM volumes WHERE number IN ({})", sorted(self.dead_bytes().keys() - set(volumes)))
+
+    def shrink_journal(self) -> None:
+        """Returns the space of the write-ahead log to the drive, unless a reader is using it."""
+        self._all("PRAGMA busy_timeout = 50")
+        self._all("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def _insert(self, statement: str, rows: Sequence[tuple[object, ...]]) -> None:
+        for start in range(0, len(rows), _ROWS_AT_ONCE):
+            some = rows[start : start + _ROWS_AT_ONCE]
+            values = ",".join([f"({','.join('?' * len(some[0]))})"] * len(some))
+            self._all(statement.format(values), list(chain.from_iterable(some)))
+
+    def _among(self, statement: str, values: Sequence[object]) -> list[Any]:
+        found = []
+        for start in range(0, len(values), _ROWS_AT_ONCE):
+            some = list(values[start : start + _ROWS_AT_ONCE])
+            # Few distinct lengths keep the statements in the connection's cache. NULL matches nothing.
+            some += [None] * (-len(some) % 16)
+            found += self._all(statement.format(",".join("?" * len(some))), some)
+        return found
+
+    def _checked(self, found: list[tuple[bytes, bytes, int]]) -> dict[bytes, bytes]:
+        try:
+            rows = {key: row for key, row, crc in found if crc32(key + row) == crc}
+        except TypeError as error:
+            raise self._failure(error) from None
+        if len(rows) != len(found):
+            raise self._failure("a row does not match its checksum")
+        return rows
+
+    @contextmanager
+    def _transaction(self, kind: str) -> Iterator[None]:
+        self._all(f"BEGIN {kind}")
+        try:
+            yield
+            self._all("COMMIT")
+        finally:
+            if self._connection.in_transaction:
+                self._all("ROLLBACK")
+
+    def _all(self, statement: str, parameters: Sequence[object] = ()) -> list[Any]:
+        try:
+            return self._execute(statement, parameters).fetchall()
+        except sqlite3.Error as error:
+            raise self._failure(error) from None
+
+    def _failure(self, cause: object) -> OSError:
+        error = _translated(self.path, cause)
+        self.is_damaged |= isinstance(error, IndexDamaged)
+        return error
+
+
+def _translated(path: str, cause: object) -> OSError:
+    code = getattr(cause, "sqlite_errorname", "")
+    if code == "SQLITE_FULL":
+        return OSError(errno.ENOSPC, str(cause), path)
+    if code.startswith(_ENVIRONMENT) or (code.startswith("SQLITE_CANTOPEN") and os.path.exists(path)):
+        return OSError(errno.EIO, str(cause), path)
+    return IndexDamaged(path, cause)

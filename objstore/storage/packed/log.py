@@ -1,0 +1,423 @@
+"""The log of one policy on one drive, as one process uses it: a current view for reading, and transactions for writing.
+
+A transaction holds the log's lock, and commits in this order:
+
+1. Its records are appended to the last volume with one write.
+2. The volume is synced.
+3. The head is overwritten, which shows the records to all readers.
+4. If the tail is full, it is merged into the index.
+
+Whoever finds the volume longer than the head says runs recovery first, so a crash at any step is harmless.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager, suppress
+from zlib import crc32
+
+from objstore.core.errors import DeviceUnavailable, LockTimeout
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.drive import DriveDirectories
+from objstore.storage.packed import records
+from objstore.storage.packed.head import HEAD, Head
+from objstore.storage.packed.index import Index, IndexDamaged
+from objstore.storage.packed.records import FIELDS, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
+from objstore.storage.packed.recovery import Recovery
+from objstore.storage.packed.rows import ENTRY, OFFSET_BITS, OFFSET_MASK, applied
+from objstore.storage.packed.view import LogView, Outdated
+from objstore.storage.packed.volumes import Descriptor, Scanned, UnknownVersion, Volume, read_manifest, write_manifest
+
+LOCK, RESERVE = ".lock", "reserve"
+LOCK_TIMEOUT_S = 10.0
+VOLUME_BYTES_MIN, VOLUME_BYTES_MAX = 64 << 20, 1 << 30
+"""A volume is sealed at a sixteenth of the log's size, within these limits."""
+RESERVE_BYTES_MAX = 16 << 20
+CHECK_INTERVAL_S = 5.0
+"""The minimum time between two searches for lost files, each of which costs a stat() for every volume."""
+_RETRY_S = 5.0
+"""The time after a failed merge until a transaction tries again."""
+_ATTEMPTS = 3
+
+
+class Rebuilding(DeviceUnavailable):
+    """The drive cannot be used until the index has been rebuilt."""
+
+    def __init__(self, device: str) -> None:
+        super().__init__(device, "the index of the packed objects is being rebuilt")
+
+
+class Log:
+    """One log, which need not exist. Its methods raise OSError, LockTimeout or DeviceUnavailable.
+
+    power: Returns the partition power of the policy's ring, or None without a ring.
+    """
+
+    def __init__(
+        self, fs: Fs, clock: Clock, drive: DriveDirectories, policy_index: int, power: Callable[[], int | None]
+    ) -> None:
+        self.fs = fs
+        self.clock = clock
+        self.directory = drive.packed(policy_index)
+        self.power = power
+        self._drive = drive
+        self._policy_index = policy_index
+        self._view: LogView | None = None
+        self._appender: tuple[Volume, Descriptor, int] | None = None
+        self._losses = 0
+        self._stale_marker = 0
+        self._checked_s = self._merge_failed_s = float("-inf")
+
+    def view(self) -> LogView | None:
+        """Returns a current view, or None if the drive has no log."""
+        view = self._view
+        if view is not None:
+            try:
+                view.refresh()
+                return view
+            except Outdated:
+                pass
+        if not self._exists():
+            return None
+        losses = self._losses
+        with self._locked():
+            view = self._current()
+        self._refuse_after_loss(losses)
+        return view
+
+    def checked_view(self, *, at_once: bool = False) -> LogView | None:
+        """Works like view(), but also notices the loss or truncation of a file that no request has touched.
+
+        at_once: Looks for that even if the last search was recent.
+        """
+        view, now_s = self.view(), self.clock.monotonic()
+        if view is None or (not at_once and now_s - self._checked_s < CHECK_INTERVAL_S):
+            return view
+        self._checked_s = now_s
+        return view if self._is_complete(view) else self.recover()
+
+    def recover(self, *, must_rebuild: bool = False) -> LogView:
+        """Runs recovery, because the caller has found something wrong."""
+        losses = self._losses
+        with self._locked():
+            view = self._recover(must_rebuild=must_rebuild)
+        self._refuse_after_loss(losses)
+        return view
+
+    def begin(self) -> Transaction:
+        """Takes the lock, and creates the log if there is none. The caller must close the transaction."""
+        losses, lock = self._losses, self._lock()
+        try:
+            view = self._current()
+            if not self._is_appendable(view):
+                view = self._recover()
+                if not self._is_appendable(view):
+                    raise OSError(errno.EIO, "the last volume changes out of band", self.directory)
+            self._refuse_after_loss(losses)
+            assert self._appender is not None
+            if view.head.end & OFFSET_MASK >= self._appender[2]:
+                self._switch_volume(view)
+            return Transaction(self, lock, view, *self._appender[:2])
+        except BaseException:
+            lock.__exit__(None, None, None)
+            raise
+
+    def seal(self) -> None:
+        """Starts a new volume and merges the tail, so that every existing record may be compacted."""
+        with self.begin() as transaction:
+            if transaction.view.head.end & OFFSET_MASK:
+                self._switch_volume(transaction.view)
+            self.merge(transaction.view)
+
+    def merge(self, view: LogView) -> None:
+        """Merges the tail into the index. The caller holds the lock, so the tail does not change."""
+        if view.tail.end != view.head.checkpoint:
+            index = Index.open(view.index.path, is_writer=True)
+            power = self.power()
+            power = index.progress().power if power is None else power
+            with view.mutex:
+                changed = {partition: group[0] for partition, group in view.tail.by_partition(power).items()}
+            try:
+                index.merge(view.tail, power, changed)
+            finally:
+                view.index.is_damaged |= index.is_damaged
+            self.publish(view, view.head._replace(checkpoint=view.tail.end))
+            index.shrink_journal()
+
+    def merge_if_full(self, view: LogView) -> None:
+        """Works like merge(), but only postpones the merge on a full or failing drive."""
+        if view.tail.is_full and self.clock.monotonic() - self._merge_failed_s >= _RETRY_S:
+            try:
+                self.merge(view)
+            except IndexDamaged:
+                view.index.is_damaged = True
+            except OSError:
+                self._merge_failed_s = self.clock.monotonic()
+
+    def publish(self, view: LogView, head: Head) -> None:
+        """Durably replaces the head. The caller holds the lock."""
+        self.fs.write_at(view.head_file.fd, head.encode(), 0)
+        self.fs.sync_data(view.head_file.fd)
+        try:
+            view.refresh()
+        except Outdated:
+            raise OSError(errno.EIO, "the log has changed out of band", self.directory) from None
+
+    def keep_reserve(self, view: LogView) -> None:
+        """Sets space aside for compaction, if the drive has it."""
+        wanted = min(
+            RESERVE_BYTES_MAX, sum(each.size for each in view.volumes.values()) + (view.head.end & OFFSET_MASK)
+        )
+        path = f"{self.directory}/{RESERVE}"
+        with suppress(OSError):
+            if not os.path.exists(path) or os.stat(path).st_blocks * 512 < wanted // 2:
+                file = Descriptor(self.fs.open_append(path))
+                self.fs.preallocate(file.fd, wanted)
+
+    def release_reserve(self) -> bool:
+        """Frees the reserved space. Returns False if there was none."""
+        return self.fs.unlink(f"{self.directory}/{RESERVE}")
+
+    def _exists(self) -> bool:
+        try:
+            os.stat(self.directory)
+        except (FileNotFoundError, NotADirectoryError):
+            self._view = self._appender = None
+            return False
+        return True
+
+    def _lock(self) -> AbstractContextManager[object]:
+        """Returns the lock, which has been entered. During a rebuild, no thread waits for it."""
+        is_rebuilding = self._view is None and self._is_rebuilding()
+        for is_retry in (False, True):
+            lock = self.fs.lock(f"{self.directory}/{LOCK}", 0.0 if is_rebuilding else LOCK_TIMEOUT_S)
+            try:
+                lock.__enter__()
+                break
+            except LockTimeout:
+                if is_rebuilding:
+                    raise Rebuilding(self._device) from None
+                raise
+            except FileNotFoundError:
+                if is_retry:
+                    raise
+                self.fs.make_directories(self.directory)
+        return lock
+
+    def _locked(self) -> _Held:
+        return _Held(self._lock())
+
+    def _is_rebuilding(self) -> bool:
+        """Returns whether a rebuild has taken a step and needs more. A short one is worth waiting for."""
+        head = Head.decode(self.fs.content(f"{self.directory}/{HEAD}") or b"")
+        return head is not None and head.is_rebuilding and head.checkpoint & OFFSET_MASK != 0
+
+    def _current(self) -> LogView:
+        view = self._view
+        if view is None:
+            return self._recover()
+        try:
+            view.refresh()
+            return view
+        except Outdated as error:
+            head = Head.decode(self.fs.content(f"{self.directory}/{HEAD}") or b"")
+            is_same_index = head is not None and head.epoch == view.head.epoch
+            return self._recover(must_rebuild=is_same_index and (error.is_damaged or view.index.is_damaged))
+
+    def _recover(self, *, must_rebuild: bool = False) -> LogView:
+        self._view = self._appender = None
+        for _ in range(_ATTEMPTS):
+            recovery = Recovery(self.fs, self._drive, self._policy_index, self.power() or 0, self.clock.monotonic())
+            try:
+                head_file = recovery.run(must_rebuild=must_rebuild)
+                if head_file is None:
+                    raise Rebuilding(self._device)
+                self._count_loss()
+                view = self._view = LogView.open(self.fs, self.directory, head_file)
+                return view
+            except (Outdated, IndexDamaged):
+                must_rebuild = True
+            except UnknownVersion as error:
+                raise DeviceUnavailable(self._device, f"{self.directory}/{error}") from None
+            except OSError:
+                # SQLite needs a little space even to open the index, and reports its lack as an I/O error.
+                if self.fs.free_space(self.directory)[0] > RESERVE_BYTES_MAX or not self.release_reserve():
+                    raise
+        raise OSError(errno.EIO, "the log is still damaged after its recovery", self.directory)
+
+    def _count_loss(self) -> None:
+        """Notices that the recovery of any process has marked the drive as stale."""
+        with suppress(FileNotFoundError):
+            marker = os.stat(self._drive.sync_state(self._policy_index))
+            if not marker.st_size and marker.st_mtime_ns != self._stale_marker:
+                self._losses, self._stale_marker = self._losses + 1, marker.st_mtime_ns
+
+    def _refuse_after_loss(self, losses_before: int) -> None:
+        """Fails a call during which the drive became stale, because its caller has already found it to be in sync."""
+        if self._losses != losses_before:
+            raise Rebuilding(self._device)
+
+    def _is_complete(self, view: LogView) -> bool:
+        head, volumes = view.head, read_manifest(self.fs, self.directory)
+        if not volumes:
+            return False
+        try:
+            for number, volume in volumes.items():
+                size = head.end & OFFSET_MASK if number == head.end >> OFFSET_BITS else volume.size
+                if os.stat(f"{self.directory}/{volume.name}").st_size < size:
+                    return False
+            with view.mutex:
+                is_current = view.index.progress().checkpoint >= head.checkpoint
+            return is_current and os.stat(view.index.path).st_size > 0
+        except (FileNotFoundError, IndexDamaged):
+            return False
+
+    def _is_appendable(self, view: LogView) -> bool:
+        """Opens the last volume if necessary, and returns whether it ends where the head says."""
+        end = view.head.end
+        volume = view.volumes[end >> OFFSET_BITS]
+        if self._appender is None or self._appender[0].salt != volume.salt:
+            path = f"{self.directory}/{volume.name}"
+            if not os.path.exists(path):
+                return False
+            limit = min(VOLUME_BYTES_MAX, max(VOLUME_BYTES_MIN, sum(each.size for each in view.volumes.values()) // 16))
+            self._appender = volume, Descriptor(self.fs.open_append(path)), limit
+        status = os.fstat(self._appender[1].fd)
+        return status.st_nlink > 0 and status.st_size == end & OFFSET_MASK
+
+    def _switch_volume(self, view: LogView) -> None:
+        number, size = view.head.end >> OFFSET_BITS, view.head.end & OFFSET_MASK
+        following = Volume.new(number + 1)
+        try:
+            # Recovery removes what an earlier attempt has left, so that two volumes never share a number.
+            if any(name.startswith(following.name[:9]) for name in os.listdir(self.directory)):
+                self._recover()
+            listed = read_manifest(self.fs, self.directory)
+            if listed is None:
+                raise OSError(errno.EIO, "the manifest is damaged", self.directory)
+            os.close(self.fs.open_new(f"{self.directory}/{following.name}", 0o644))
+            self.fs.sync_directory(self.directory)
+            listed |= {number: listed[number]._replace(size=size), following.number: following}
+            write_manifest(self.fs, self.directory, listed.values())
+            self.publish(view, view.head._replace(end=following.number << OFFSET_BITS))
+            if not self._is_appendable(view):
+                raise OSError(errno.EIO, "a new volume has changed out of band", self.directory)
+        except OSError:
+            self._view = None
+            raise
+        self.keep_reserve(view)
+
+    @property
+    def _device(self) -> str:
+        return os.path.basename(self._drive.path)
+
+
+class _Held:
+    """Releases a lock that has already been entered."""
+
+    def __init__(self, lock: AbstractContextManager[object]) -> None:
+        self._lock = lock
+
+    def __enter__(self) -> None:
+        return None
+
+    def __exit__(self, *_: object) -> None:
+        self._lock.__exit__(None, None, None)
+
+
+class Transaction:
+    """Records that are appended together. As a context manager, it commits unless its block raises an error.
+
+    rows: The row of every key that the transaction has looked up or changed.
+    """
+
+    __slots__ = ("view", "rows", "now_ticks", "_log", "_lock", "_salt", "_file", "_start", "_end", "_parts", "_added")
+
+    def __init__(
+        self, log: Log, lock: AbstractContextManager[object], view: LogView, volume: Volume, file: Descriptor
+    ) -> None:
+        self.view = view
+        self.rows: dict[bytes, bytes] = {}
+        self.now_ticks = log.clock.now().ticks
+        self._log = log
+        self._lock = lock
+        self._salt = volume.salt
+        self._file = file
+        self._start = self._end = view.head.end
+        self._parts: list[bytes] = []
+        self._added: list[Scanned] = []
+
+    def __enter__(self) -> Transaction:
+        return self
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        try:
+            if kind is None:
+                self.commit()
+        finally:
+            self.close()
+
+    def row(self, key: bytes) -> bytes:
+        row = self.rows.get(key)
+        if row is None:
+            row = self.rows[key] = self.view.row(key)
+        return row
+
+    def read(self, key: bytes, name: bytes, position: int, size: int) -> Record:
+        """Works like LogView.read(), but also finds the records of this transaction."""
+        if position < self._start:
+            return self.view.read(key, name, position, size)
+        offset = position & OFFSET_MASK
+        data = self._parts[[record[0] for record in self._added].index(offset)]
+        return records.decode(data, offset, key, name)
+
+    def add(
+        self, kind: int, key: bytes, name: bytes, metadata: bytes, body: bytes, body_crc: int, written_ticks: int
+    ) -> None:
+        """Adds a record, which is not written until commit()."""
+        offset, name_size, body_size = self._end & OFFSET_MASK, len(name), len(body)
+        fields = FIELDS.pack(kind, name_size, len(metadata), body_size, crc32(metadata), body_crc, key, written_ticks)
+        checked = fields + name
+        size = HEADER_BYTES + name_size + len(metadata) + body_size
+        entry = ENTRY.pack(self._end, size, body_size, written_ticks, name_size) + name
+        self.rows[key] = entry if kind == ONLY else applied(self.row(key), kind, entry)
+        self._parts.append(b"".join((PREFIX.pack(self._salt, 0, crc32(checked, offset)), checked, metadata, body)))
+        self._added.append((offset, size, kind, key, name, body_size, written_ticks, False))
+        self._end += size
+
+    def keep(self, key: bytes, names: Collection[str] = ()) -> None:
+        """Removes the records of a key, except those with these names."""
+        self.add(KEEP, key, " ".join(names).encode(), b"", b"", 0, self.now_ticks)
+
+    def note_promise(self) -> None:
+        """Makes the writers of all processes look for promises from now on."""
+        view = self.view
+        head = view.head._replace(promised_s=self._log.clock.monotonic())
+        self._log.fs.write_at(view.head_file.fd, head.encode(), 0)
+        view.adopt(self._start, (), head, head.encode())
+
+    def commit(self) -> None:
+        """Makes the records durable and visible. Nothing may be added afterwards."""
+        if not self._parts:
+            return
+        fs, view, fd = self._log.fs, self.view, self._file.fd
+        try:
+            fs.write(fd, b"".join(self._parts))
+            fs.sync_data(fd)
+        except OSError:
+            with suppress(OSError):
+                fs.truncate(fd, self._start & OFFSET_MASK)
+            raise
+        epoch, _, checkpoint, promised_s, _ = view.head
+        head = Head(epoch, self._end, checkpoint, promised_s)
+        encoded = head.encode()
+        fs.write_at(view.head_file.fd, encoded, 0)
+        view.adopt(self._start, self._added, head, encoded)
+        self._parts = []
+        self._log.merge_if_full(view)
+
+    def close(self) -> None:
+        self._lock.__exit__(None, None, None)

@@ -1,0 +1,189 @@
+"""Opens an object whose records may be in the log, in files, or in both.
+
+A write may replace a record or a file between the lookup and the read. The reader then looks again, a bounded number
+of times. Only a failure that repeats with unchanged records is damage.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import NamedTuple, TypeVar
+
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk.fs import Fs
+from objstore.storage import metadata_merge
+from objstore.storage.address import ObjectAddress
+from objstore.storage.body import BytesBody, StoredBody
+from objstore.storage.engine import (
+    CONTENT_LENGTH,
+    CONTENT_TYPE,
+    CONTENT_TYPE_TIMESTAMP,
+    CRC_HEADER,
+    TIMESTAMP,
+    Absent,
+    StoredObject,
+)
+from objstore.storage.files.metadata import BadMetadata
+from objstore.storage.files.reader import MAX_LISTINGS, FileBody, effective_headers, read_metadata
+from objstore.storage.packed.records import Record
+from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, NAME_SIZE_AT, entries_of, names_of
+from objstore.storage.packed.view import LogView
+from objstore.storage.replicas import DamagedObject, NameMismatch, OpenReplica, times_of
+from objstore.storage.resolve import LiveSet, resolve
+
+T = TypeVar("T")
+Read = Callable[[bytes, bytes, int, int], Record]
+"""Reads a record, given its key, name, position and size."""
+
+
+class ObjectParts(NamedTuple):
+    """What a drive holds of one object at one moment. Of a record and a file with the same name, the record counts.
+
+    row: The object's records (rows.py).
+    files: The sorted names in the object's hash directory, which is `directory`.
+    read: Is None if the drive has no log.
+    """
+
+    fs: Fs
+    key: bytes
+    row: bytes
+    read: Read | None
+    directory: str
+    files: tuple[str, ...]
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        packed = names_of(self.row)
+        return tuple(sorted({*packed, *self.files})) if self.files or len(packed) > 1 else packed
+
+    @property
+    def live(self) -> LiveSet:
+        return resolve(self.names)
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        """Opens the object. If the address has no name, it gets the stored one. Raises NameMismatch."""
+        live = resolve(self.names)
+        data = live.data
+        if data is None:
+            return Absent(live.tombstone.timestamp if live.tombstone else None)
+        path, headers, body, size = self._open_data(data.name)
+        try:
+            if path != address.name:
+                if address.name:
+                    raise NameMismatch(path)
+                address = address._replace(name=path)
+            if live.meta is None:
+                headers = metadata_merge.without_timestamps(headers) if TIMESTAMP in headers else headers
+                return StoredObject(address, data.timestamp, data.timestamp, data.timestamp, size, headers, body)
+            headers, typed_at = effective_headers(lambda name: self.metadata(name)[1], live, data, headers)
+        except BaseException:
+            body.close()
+            raise
+        return StoredObject(address, live.meta.timestamp, data.timestamp, typed_at, size, headers, body)
+
+    def open_replica(self) -> OpenReplica | None:
+        live = resolve(self.names)
+        times = times_of(live)
+        if times is None:
+            return None
+        if live.data is None:
+            assert live.tombstone is not None, "there are times, so there is a record"
+            return OpenReplica(self.metadata(live.tombstone.name)[0], times)
+        posted = None if live.meta is None else self.metadata(live.meta.name)[1]
+        if posted is not None and live.content_type_meta is not None:
+            typed = self.metadata(live.content_type_meta.name)[1]
+            posted |= {key: typed[key] for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP) if key in typed}
+        path, headers, body, size = self._open_data(live.data.name)
+        headers.setdefault(TIMESTAMP, times.data.internal)
+        return OpenReplica(path, times, headers, posted, body, size)
+
+    def metadata(self, name: str) -> tuple[str, dict[str, str]]:
+        """Returns the path and the headers that one record or file holds."""
+        record = self.record(name)
+        if record is not None:
+            return record.path, record.headers
+        found = read_metadata(self.fs, self.directory, name)
+        return found.name, dict(found.headers)
+
+    def record(self, name: str) -> Record | None:
+        """Reads the record with this name, if there is one."""
+        row = self.row
+        if not row or self.read is None:
+            return None
+        encoded = name.encode()
+        if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT] and row[ENTRY_BYTES:] == encoded:
+            position, size, _, _, _ = ENTRY.unpack_from(row)
+            return self.read(self.key, encoded, position, size)
+        entry = entries_of(row).get(name)
+        return None if entry is None else self.read(self.key, encoded, entry.position, entry.size)
+
+    def data_size(self) -> int | None:
+        """Returns the number of bytes stored for the live body, or None if there is none."""
+        data = self.live.data
+        if data is None:
+            return None
+        if (entry := entries_of(self.row).get(data.name)) is not None:
+            return entry.body_size
+        try:
+            return os.lstat(f"{self.directory}/{data.name}").st_size
+        except FileNotFoundError:
+            return None
+
+    def _open_data(self, name: str) -> tuple[str, dict[str, str], StoredBody, int]:
+        record = self.record(name)
+        if record is not None:
+            path, headers, content, crc = record
+            headers[CONTENT_LENGTH], headers[CRC_HEADER] = str(len(content)), f"{crc:08x}"
+            return path, headers, BytesBody(content), len(content)
+        fd = self.fs.open_read(f"{self.directory}/{name}")
+        try:
+            size, found = os.fstat(fd).st_size, read_metadata(self.fs, self.directory, name, fd)
+            stated = found.headers.get(CONTENT_LENGTH)
+            if stated != str(size):
+                raise DamagedObject(f"{name} holds {size} bytes, but its metadata says {stated}")
+        except BaseException:
+            os.close(fd)
+            raise
+        return found.name, found.headers, FileBody(fd, size), size
+
+
+def look_up(fs: Fs, view: Callable[[], LogView | None], key: bytes, directory: str) -> ObjectParts:
+    """Returns the parts of an object, without a lock. view() returns a current view of the log.
+
+    An object that changes its form gains the new one before it loses the old. Listing the files before the log is read
+    cannot miss a move into the log, and listing them afterwards cannot miss a move out of it.
+    """
+    files = file_names(directory)
+    current = view()
+    row = b"" if current is None else current.row(key)
+    if files or not row or len(row) != ENTRY_BYTES + row[NAME_SIZE_AT] or row.endswith(b".meta"):
+        later = file_names(directory)
+        files = later if later == files else tuple(sorted({*files, *later}))
+    return ObjectParts(fs, key, row, None if current is None else current.read, directory, files)
+
+
+def consistently(look: Callable[[], ObjectParts], use: Callable[[ObjectParts], T]) -> T:
+    """Reads from an object's parts, and starts over if they change meanwhile. Raises DamagedObject."""
+    parts = look()
+    for _ in range(MAX_LISTINGS * 2):
+        try:
+            return use(parts)
+        except (DamagedObject, BadMetadata, FileNotFoundError) as error:
+            before, parts = parts, look()
+            if (parts.row, parts.files) == (before.row, before.files):
+                raise DamagedObject(getattr(error, "reason", str(error))) from None
+    raise BlockingIOError(f"{parts.directory}: the object changes faster than it can be read")
+
+
+def file_names(directory: str) -> tuple[str, ...]:
+    try:
+        return tuple(sorted(os.listdir(directory)))
+    except (FileNotFoundError, NotADirectoryError):
+        return ()
+
+
+def base_timestamp(parts: ObjectParts) -> Timestamp | None:
+    """Returns the timestamp of the live data or tombstone."""
+    base = parts.live.data or parts.live.tombstone
+    return None if base is None else base.timestamp

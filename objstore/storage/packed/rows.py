@@ -1,0 +1,76 @@
+"""Rows, which say where the live records of one object are, and the pure rules by which records change them.
+
+A row is a sequence of entries, each of which is ENTRY followed by the record's name. Rows are bytes, because a process
+keeps thousands of them and the index stores them as they are. An object without records has the empty row.
+
+A position in a log is the number of a volume, shifted by OFFSET_BITS, plus an offset in that volume.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Collection
+from hashlib import md5
+from typing import NamedTuple
+
+from objstore.storage.packed.records import KEEP
+from objstore.storage.resolve import resolve
+
+OFFSET_BITS = 32
+OFFSET_MASK = (1 << OFFSET_BITS) - 1
+ENTRY = struct.Struct("<QIIQB")
+"""The position, size, body size, time of writing and name size of a record."""
+ENTRY_BYTES = ENTRY.size
+NAME_SIZE_AT = ENTRY_BYTES - 1
+
+
+class Entry(NamedTuple):
+    """One live record. written_ticks is the wall-clock time of its write."""
+
+    position: int
+    size: int
+    body_size: int
+    written_ticks: int
+    name: str
+
+    def encode(self) -> bytes:
+        return ENTRY.pack(*self[:4], len(self.name)) + self.name.encode()
+
+
+def entries_of(row: bytes) -> dict[str, Entry]:
+    """Returns the entries of a row by name."""
+    found, at = {}, 0
+    while at < len(row):
+        position, size, body_size, written_ticks, name_size = ENTRY.unpack_from(row, at)
+        at += ENTRY_BYTES + name_size
+        name = row[at - name_size : at].decode()
+        found[name] = Entry(position, size, body_size, written_ticks, name)
+    return found
+
+
+def names_of(row: bytes) -> tuple[str, ...]:
+    if not row:
+        return ()
+    if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
+        return (row[ENTRY_BYTES:].decode(),)
+    return tuple(entries_of(row))
+
+
+def restricted(row: bytes, names: Collection[str]) -> bytes:
+    """Returns the entries of a row that have one of these names."""
+    return b"".join([entry.encode() for name, entry in entries_of(row).items() if name in names])
+
+
+def applied(row: bytes, kind: int, entry: bytes) -> bytes:
+    """Returns a row after a record of the kind ADDED or KEEP, which is given as an encoded entry."""
+    if kind == KEEP:
+        return restricted(row, entry[ENTRY_BYTES:].decode().split())
+    both = row + entry
+    return restricted(both, resolve(entries_of(both)).names)
+
+
+def fingerprint(key: bytes, row: bytes) -> int:
+    """Returns 63 bits that depend on an object's key and on the names of its records, but not on their positions."""
+    is_single = len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]
+    names = row[ENTRY_BYTES:] if is_single else " ".join(sorted(entries_of(row))).encode()
+    return int.from_bytes(md5(key + names, usedforsecurity=False).digest()[:8]) >> 1

@@ -1,0 +1,83 @@
+"""The tail of a log: what the records after the index's checkpoint have changed. Each process keeps its own."""
+
+from __future__ import annotations
+
+from array import array
+from collections import Counter
+from collections.abc import Callable, Iterable
+
+from objstore.storage.packed.records import FILLER, KEEP, ONLY
+from objstore.storage.packed.rows import ENTRY, OFFSET_BITS, applied
+from objstore.storage.packed.volumes import GAP, Scanned
+
+RECORDS_MAX = 8192
+BYTES_MAX = 64 << 20
+"""A tail of this many records or bytes is merged into the index. The limits bound each process's memory and the time
+that it needs to start. Higher ones would make merges cheaper, because more rows would share a page of the index."""
+
+
+class Tail:
+    """The changes between two positions of a log.
+
+    rows: The current row of each changed object, by key. It takes precedence over the index.
+    replaced: Rows that these records have replaced, other than those in the index.
+    dead_bytes: By volume number, the size of the records that were never live or are already erased.
+    """
+
+    __slots__ = ("end", "size", "rows", "replaced", "dead_bytes", "_keys", "_positions", "_grouped", "_groups")
+
+    def __init__(self, start: int) -> None:
+        self.end = start
+        self.size = 0
+        self.rows: dict[bytes, bytes] = {}
+        self.replaced: list[tuple[bytes, bytes]] = []
+        self.dead_bytes = Counter[int]()
+        self._keys: list[bytes] = []
+        self._positions = array("Q")
+        self._grouped = (0, 0)
+        self._groups: dict[int, tuple[int, set[bytes]]] = {}
+
+    @property
+    def is_full(self) -> bool:
+        return len(self._keys) >= RECORDS_MAX or self.size >= BYTES_MAX
+
+    def add(self, number: int, records: Iterable[Scanned], stored: Callable[[bytes], bytes]) -> bool:
+        """Applies records of one volume. Returns False, having stopped, at a gap.
+
+        stored: Returns the index's row for a key.
+        """
+        rows, base = self.rows, number << OFFSET_BITS
+        for offset, size, kind, key, name, body_size, written_ticks, _ in records:
+            if kind == GAP:
+                return False
+            if kind in (KEEP, FILLER):
+                self.dead_bytes[number] += size
+            if kind != FILLER:
+                row = ENTRY.pack(base + offset, size, body_size, written_ticks, len(name)) + name
+                before = rows.get(key)
+                if kind != ONLY:
+                    if kind != KEEP:
+                        self.replaced.append((key, row))  # It is dead on arrival if an earlier record supersedes it.
+                    row = applied(stored(key) if before is None else before, kind, row) if name else b""
+                if before:
+                    self.replaced.append((key, before))
+                rows[key] = row
+                self._keys.append(key)
+                self._positions.append(base + offset + size)
+                self.size += size
+            self.end = base + offset + size
+        return True
+
+    def by_partition(self, power: int) -> dict[int, tuple[int, set[bytes]]]:
+        """Returns the end position of the last record, and the changed keys, of each partition that has changed."""
+        grouped_power, count = self._grouped
+        if grouped_power != power:
+            self._groups, count = {}, 0
+        groups, shift = self._groups, 32 - power
+        for key, position in zip(self._keys[count:], self._positions[count:], strict=True):
+            partition = int.from_bytes(key[:4]) >> shift
+            keys = groups[partition][1] if partition in groups else set()
+            keys.add(key)
+            groups[partition] = position, keys
+        self._grouped = power, len(self._keys)
+        return groups

@@ -1,0 +1,239 @@
+"""A process's picture of one log: the index, overlaid with the tail. It changes nothing on the drive.
+
+refresh() costs one stat() and one small read while the log is unchanged. After it, lookups reflect every write that
+was acknowledged before the call, and no write that is not durable.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Iterable, Sequence
+
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head
+from objstore.storage.packed.index import Index, index_path, key_range
+from objstore.storage.packed.records import Record, decode
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, fingerprint
+from objstore.storage.packed.tail import Tail
+from objstore.storage.packed.volumes import Descriptor, Scanned, Volume, read_manifest, scan
+from objstore.storage.replicas import DamagedObject
+
+_OPEN_VOLUMES_MAX = 16
+_REPLAY_ATTEMPTS = 3
+"""The maximum number of replays that a concurrent compaction may spoil."""
+
+
+class Outdated(Exception):
+    """The view no longer matches the drive. is_damaged says that a replay has met damage in the log."""
+
+    def __init__(self, *, is_damaged: bool = False) -> None:
+        super().__init__()
+        self.is_damaged = is_damaged
+
+
+class LogView:
+    """The view of a log during one epoch. Any thread may use it.
+
+    identity: The device and inode numbers of the head, which change if the drive is replaced or restored.
+    """
+
+    def __init__(self, fs: Fs, directory: str, head_file: Descriptor, head: Head, index: Index) -> None:
+        self.directory = directory
+        self.head_file = head_file
+        self.head = head
+        self.index = index
+        self.tail = Tail(head.checkpoint)
+        self.volumes: dict[int, Volume] = {}
+        status = os.fstat(head_file.fd)
+        self.identity = status.st_dev, status.st_ino
+        # Nothing that holds this lock calls a method of Fs that may pause a green thread.
+        self.mutex = threading.Lock()
+        self._fs = fs
+        self._head_path = f"{directory}/{HEAD}"
+        self._encoded_head = b""
+        self._open: dict[int, Descriptor] = {}
+        self._changes: tuple[int, int, dict[int, int]] | None = None
+        self._occupied: tuple[int, set[int]] | None = None
+        self._is_occupied: dict[int, tuple[int, bool]] = {}
+
+    @classmethod
+    def open(cls, fs: Fs, directory: str, head_file: Descriptor) -> LogView:
+        """Returns a current view. Raises Outdated if the log needs recovery first, and OSError."""
+        head = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
+        if head is None or head.is_rebuilding:
+            raise Outdated
+        view = cls(fs, directory, head_file, head, Index.open(index_path(directory, head.epoch)))
+        if view.index.progress().checkpoint < head.checkpoint:
+            raise Outdated
+        view.refresh()
+        return view
+
+    def refresh(self) -> None:
+        """Catches up with the writes of other processes. Raises Outdated or OSError."""
+        try:
+            status = os.stat(self._head_path)
+        except (FileNotFoundError, NotADirectoryError):
+            raise Outdated from None
+        if (status.st_dev, status.st_ino) != self.identity or self.index.is_damaged:
+            raise Outdated
+        if os.pread(self.head_file.fd, HEAD_BYTES, 0) != self._encoded_head:
+            with self.mutex:
+                self._catch_up()
+
+    def adopt(self, start: int, records: Iterable[Scanned], head: Head, encoded_head: bytes) -> None:
+        """Takes over the records that this process has just appended at `start`, which saves reading them back."""
+        with self.mutex:
+            if self.tail.end == start and self.head.checkpoint == head.checkpoint:
+                self.tail.add(start >> OFFSET_BITS, records, self.index.row)
+                self.head, self._encoded_head = head, encoded_head
+
+    # Objects
+
+    def row(self, key: bytes) -> bytes:
+        row = self.tail.rows.get(key)
+        if row is not None:
+            return row
+        with self.mutex:
+            return self.index.row(key)
+
+    def rows_of(self, keys: Sequence[bytes]) -> dict[bytes, bytes]:
+        """Returns the rows of many keys. A key without records has the empty row, or is omitted."""
+        with self.mutex:
+            recent = self.tail.rows
+            found = self.index.rows_of([key for key in keys if key not in recent])
+            return found | {key: recent[key] for key in keys if key in recent}
+
+    def read(self, key: bytes, name: bytes, position: int, size: int) -> Record:
+        """Reads and verifies a record. Raises DamagedObject, also if the record has died since its row was read."""
+        file = self._open.get(position >> OFFSET_BITS) or self.volume_file(position >> OFFSET_BITS)
+        if file is None:
+            raise DamagedObject(f"the volume of the record {name.decode()} is missing")
+        offset = position & OFFSET_MASK
+        return decode(os.pread(file.fd, size, offset), offset, key, name)
+
+    def volume_file(self, number: int) -> Descriptor | None:
+        """Returns a volume that is open for reading, or None if it does not exist."""
+        file = self._open.get(number)
+        if file is None:
+            # The index may be ahead of this view, and name a volume that is newer than its manifest.
+            volume = self.volumes.get(number) or (read_manifest(self._fs, self.directory) or {}).get(number)
+            if volume is None:
+                return None
+            try:
+                file = Descriptor(self._fs.open_read(f"{self.directory}/{volume.name}"))
+            except FileNotFoundError:
+                return None
+            self._open = dict(list(self._open.items())[1 - _OPEN_VOLUMES_MAX :]) | {number: file}
+        return file
+
+    # Partitions
+
+    def partition_rows(self, partition: int, power: int) -> dict[bytes, bytes]:
+        """Returns the rows of a partition's objects, in any order."""
+        with self.mutex:
+            rows = self.index.rows(*key_range(partition, power))
+            for key in self._changed_keys(partition, power):
+                if row := self.tail.rows[key]:
+                    rows[key] = row
+                else:
+                    rows.pop(key, None)
+            return rows
+
+    def sums(self, partition: int, power: int) -> tuple[int, int]:
+        """Returns the number of a partition's objects, and the sum of their fingerprints."""
+        with self.mutex:
+            keys, rows = list(self._changed_keys(partition, power)), self.tail.rows
+            count, total = self.index.sums(*key_range(partition, power), keys)
+            recent = [fingerprint(key, rows[key]) for key in keys if rows[key]]
+            return count + len(recent), total + sum(recent)
+
+    def last_changes(self, partitions: Iterable[int], power: int) -> list[int]:
+        """Returns a position for each partition that grows with every change of the partition."""
+        with self.mutex:
+            if self._changes is None or self._changes[0] != power:
+                progress, changed = self.index.changes()
+                is_usable = progress.power == power
+                self._changes = (power, progress.floor, changed) if is_usable else (power, progress.checkpoint, {})
+            _, floor, changed = self._changes
+            recent = self.tail.by_partition(power)
+            return [recent[each][0] if each in recent else changed.get(each, floor) for each in partitions]
+
+    def partitions(self, power: int) -> set[int]:
+        """Returns the partitions that have records."""
+        with self.mutex:
+            if self._occupied is None or self._occupied[0] != power:
+                self._occupied, self._is_occupied = (power, self._indexed_partitions(power)), {}
+            found = set(self._occupied[1])
+            for partition, (position, keys) in self.tail.by_partition(power).items():
+                known = self._is_occupied.get(partition)
+                if known is None or known[0] != position:
+                    known = self._is_occupied[partition] = position, self._has_records(partition, power, keys)
+                if known[1]:
+                    found.add(partition)
+                else:
+                    found.discard(partition)
+            return found
+
+    def _has_records(self, partition: int, power: int, changed: set[bytes]) -> bool:
+        if any(map(self.tail.rows.get, changed)):
+            return True
+        return not changed.issuperset(self.index.rows(*key_range(partition, power), len(changed) + 1))
+
+    def _indexed_partitions(self, power: int) -> set[int]:
+        found, partition, last = set(), 0, key_range(0, 0)[1]
+        while partition < 1 << power and (rows := self.index.rows(key_range(partition, power)[0], last, 1)):
+            partition = int.from_bytes(next(iter(rows))) >> 128 - power
+            found.add(partition)
+            partition += 1
+        return found
+
+    def _changed_keys(self, partition: int, power: int) -> Iterable[bytes]:
+        group = self.tail.by_partition(power).get(partition)
+        return group[1] if group else ()
+
+    # Replay
+
+    def _catch_up(self) -> None:
+        for _ in range(_REPLAY_ATTEMPTS):
+            encoded, head = self._read_head()
+            is_merged = head.checkpoint != self.head.checkpoint
+            if is_merged or head.end >> OFFSET_BITS not in self.volumes:
+                self.volumes, self._open = read_manifest(self._fs, self.directory) or {}, {}
+            # Other threads keep using the old tail until the new one is complete.
+            tail = Tail(head.checkpoint) if is_merged else self.tail
+            dead_bytes = tail.dead_bytes.total()
+            is_intact = self._replay(tail, head.end)
+            # Compaction covers records with a filler, but only after the checkpoint has passed them.
+            is_suspect = not is_intact or tail.dead_bytes.total() != dead_bytes
+            if is_suspect and self._read_head()[1].checkpoint != head.checkpoint:
+                continue
+            if not is_intact:
+                raise Outdated(is_damaged=True)
+            if is_merged:
+                self._changes = self._occupied = None
+            self.tail, self.head, self._encoded_head = tail, head, encoded
+            return
+        raise Outdated
+
+    def _read_head(self) -> tuple[bytes, Head]:
+        encoded = os.pread(self.head_file.fd, HEAD_BYTES, 0)
+        head = Head.decode(encoded)
+        if head is None or head.epoch != self.head.epoch or head.end < self.tail.end:
+            raise Outdated
+        return encoded, head
+
+    def _replay(self, tail: Tail, end: int) -> bool:
+        """Extends a tail to a position. Returns False if the log is damaged before it."""
+        while tail.end < end:
+            number, offset = tail.end >> OFFSET_BITS, tail.end & OFFSET_MASK
+            volume, file = self.volumes.get(number), self.volume_file(number)
+            if volume is None or file is None:
+                return False
+            is_last = number == end >> OFFSET_BITS
+            records = scan(file.fd, volume.salt, offset, end & OFFSET_MASK if is_last else volume.size)
+            if not tail.add(number, records, self.index.row):
+                return False
+            if not is_last:
+                tail.end = min((each for each in self.volumes if each > number), default=number + 1) << OFFSET_BITS
+        return end >> OFFSET_BITS in self.volumes

@@ -1,0 +1,82 @@
+"""The Writer of the packed engine, which keeps an upload in memory until it turns out to be too large for a record."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import ExitStack
+from types import TracebackType
+from typing import Self
+
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.checksum import crc32c
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import Engine, Writer
+from objstore.storage.packed.drive import PolicyDrive
+from objstore.storage.packed.records import BODY_BYTES_MAX
+from objstore.storage.resolve import data_name
+from objstore.wire.consistency.promise import WriteOrder
+
+
+class PackedWriter:
+    """One upload. `engine` stores it if it stays small."""
+
+    def __init__(self, engine: Engine, drive: PolicyDrive, address: ObjectAddress, is_new: bool) -> None:
+        self._engine = engine
+        self._drive = drive
+        self._address = address
+        self._is_new = is_new
+        self._body = bytearray()
+        self._file: Writer | None = None
+        self._resources = ExitStack()
+
+    def use_file(self, size_bytes: int | None) -> Writer:
+        """Continues the upload in a file."""
+        file = self._file = self._resources.enter_context(self._drive.files.create(self._address, size_bytes))
+        return file
+
+    @property
+    def size(self) -> int:
+        return len(self._body) if self._file is None else self._file.size
+
+    @property
+    def crc32c(self) -> int:
+        return crc32c(self._body) if self._file is None else self._file.crc32c
+
+    @property
+    def ends_quickly(self) -> bool:
+        return self._is_new and (self._file is None or self._file.ends_quickly)
+
+    def write(self, data: bytes | memoryview) -> None:
+        file = self._file
+        if file is None:
+            if len(self._body) + len(data) <= BODY_BYTES_MAX:
+                self._body += data
+                return
+            file = self.use_file(None)
+            if self._body:
+                file.write(bytes(self._body))
+        file.write(data)
+
+    def commit(
+        self,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        *,
+        next_part_power: int | None = None,
+        order: WriteOrder = WriteOrder.BY_DATE,
+    ) -> None:
+        if self._file is None:
+            self._engine.store(
+                self._address, self._body, self.crc32c, timestamp, headers, next_part_power=next_part_power, order=order
+            )
+        else:
+            self._file.commit(timestamp, headers, next_part_power=next_part_power, order=order)
+            self._drive.settle_after(self._address, data_name(timestamp))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._resources.close()
