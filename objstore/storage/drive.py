@@ -1,6 +1,7 @@
 """The parts of a drive that are the same for every engine. See doc/formats/names.md.
 
     <device>/objects[-N]/                               the objects of a policy, in the format of its engine
+    <device>/objects[-N]/packed/                        those of them that are packed (packed/)
     <device>/async_pending[-N]/<suffix>/<hash>-<ts>     container updates still to be sent (outbox/pending.py)
     <device>/tmp[-N]/                                   temporary files (temporaries.py)
     <device>/quarantined/objects[-N]/<hash>[-<uuid>]    corrupt objects (quarantine.py)
@@ -12,9 +13,11 @@ Paths are str, because they are passed directly to system calls thousands of tim
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import NamedTuple
 
 from objstore.core.errors import LockTimeout
@@ -22,6 +25,7 @@ from objstore.core.policy import policy_directory
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 
+PACKED = "packed"
 _SLOT = ".lock"
 
 
@@ -36,7 +40,12 @@ class DriveDirectories(NamedTuple):
 
     def packed(self, policy_index: int) -> str:
         """Returns the directory of a policy's packed objects, which exists only if the packed engine has used it."""
-        return f"{self.data(policy_index)}/packed"
+        return f"{self.data(policy_index)}/{PACKED}"
+
+    def has_packed_records(self, policy_index: int) -> bool:
+        """Returns whether any volume of a policy is not empty. Raises OSError."""
+        directory = self.packed(policy_index)
+        return os.access(directory, os.F_OK) and any(path.stat().st_size for path in Path(directory).glob("*-*.v*"))
 
     def sync_state(self, policy_index: int) -> str:
         """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""

@@ -2,8 +2,8 @@
 
 Engine serves the requests of clients, StoredPartition serves replication and audit, and CachedReader serves a proxy on
 the same node. Each policy has one engine (engines.py). DiskEngine (files/) stores objects as doc/formats/objects.md
-specifies, and MemoryEngine (memory/) keeps them in dictionaries, for tests. The contract suites,
-test_engine_contract.py and test_partition_contract.py, run against both.
+specifies, PackedEngine (packed/) packs the small ones into volumes, and MemoryEngine (memory/) keeps them in
+dictionaries, for tests. The contract suites, test_engine_contract.py and test_partition_contract.py, run against all.
 
 Every call may block on a drive, so a server makes it in a native thread of that drive. No call logs or uses green
 primitives. Expected outcomes are returned as values (Absent), and errors are those of core/errors.py.
@@ -242,6 +242,13 @@ class StoredPartition(Protocol):
     def changed_since(self, since_ns: int) -> Iterator[str]:
         """Yields the hashes of all objects written here since a wall-clock time, and possibly of some others."""
 
+    def convert(self, limit: int) -> int:
+        """Moves up to `limit` objects into the form in which the engine would write them now. Returns their number.
+
+        Calls on one handle continue one pass over the partition, and 0 means that the pass is complete. An object
+        that is corrupt or changes meanwhile may be left out. Raises DeviceUnavailable or LockTimeout.
+        """
+
     # rsync, which is an optional capability
 
     @property
@@ -426,6 +433,13 @@ class Engine(Protocol):
 
     def packed(self, device: str, policy_index: int) -> PackedObjects | None:
         """Returns bulk access to a drive's packed objects, or None if the engine packs nothing. It does not block."""
+
+    def maintain(self, device: str, policy_index: int) -> bool:
+        """Does a bounded piece of the engine's background work on a drive, and returns whether there may be more.
+
+        The packed engine erases dead records, reclaims their space and rebuilds its index. A daemon calls this until
+        it returns False. Raises DeviceUnavailable, LockTimeout or OSError.
+        """
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         """Returns the change token of each partition (core/change_tokens.py), whether or not it exists.

@@ -14,7 +14,8 @@ from typing import Protocol
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.files.inspection import FileInspector
-from objstore.storage.stored_file import StoredFile
+from objstore.storage.packed.inspection import PackedInspector
+from objstore.storage.stored_file import PackedRecord, StoredFile
 
 
 class FormatInspector(Protocol):
@@ -32,8 +33,8 @@ class FormatInspector(Protocol):
     def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]: ...
 
 
-_FILES = FileInspector()
-_INSPECTORS: tuple[FormatInspector, ...] = (_FILES,)
+_FILES, _PACKED = FileInspector(), PackedInspector()
+_INSPECTORS: tuple[FormatInspector, ...] = (_FILES, _PACKED)
 
 
 def never_copied() -> list[str]:
@@ -82,3 +83,13 @@ def location(policy_index: int, partition: int, hash_hex: str) -> str:
 def read_file(path: Path) -> StoredFile:
     """Describes one file in the file engine's format, given its absolute path. Raises DamagedObject or OSError."""
     return _FILES.read_file(path)
+
+
+def packed_count(top: Path) -> int:
+    """Returns the number of objects that have packed records, including tombstones. Raises OSError."""
+    return _PACKED.count(top)
+
+
+def packed_records(drive: Path, policy_index: int, hash_hex: str) -> list[PackedRecord]:
+    """Returns the live packed records of an object, the oldest first. Raises DamagedObject or OSError."""
+    return _PACKED.records(drive, policy_index, hash_hex)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 
@@ -23,3 +24,12 @@ class StoredFile(NamedTuple):
     hash_hex: str
     partition: str
     policy_index: int | None
+
+
+class PackedRecord(NamedTuple):
+    """One PUT, POST or DELETE of a packed object, with its name (resolve.py) and its place."""
+
+    name: str
+    volume: Path
+    offset: int
+    content: StoredFile

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property, partial
 
-from objstore.core.errors import Corrupt, NameCollision, Promised
+from objstore.core.errors import Corrupt, DeviceUnavailable, NameCollision, Promised
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
@@ -82,7 +82,7 @@ class DiskEngine:
         self._other_records = other_records
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
-        directory = self._layout(address.device).object(address)
+        directory = self._layout(address.device, address.policy_index).object(address)
         try:
             with disk_errors(address.device):
                 return open_object(self.fs, directory, address)
@@ -97,13 +97,13 @@ class DiskEngine:
 
     def live(self, address: ObjectAddress) -> LiveSet:
         with disk_errors(address.device):
-            return live_in(self._layout(address.device).object(address))
+            return live_in(self._layout(address.device, address.policy_index).object(address))
 
     def check_free_space(self, device: str, incoming_bytes: int) -> None:
-        self.free_space.check(self._layout(device).path, incoming_bytes)
+        self.free_space.check(self.devices.path(device), incoming_bytes)
 
     def create(self, address: ObjectAddress, size_bytes: int | None) -> Writer:
-        layout = self._layout(address.device)
+        layout = self._layout(address.device, address.policy_index)
         self.free_space.take(layout.path, size_bytes or 0)
         file = AnonymousFile(self.fs, layout, address, self._other_records)
         with disk_errors(address.device):
@@ -130,7 +130,7 @@ class DiskEngine:
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
-        layout = self._layout(address.device)
+        layout = self._layout(address.device, address.policy_index)
         self.free_space.take(layout.path, len(body))
         stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
         admission = WriteAdmission(timestamp, order, self.boot_time)
@@ -151,7 +151,7 @@ class DiskEngine:
             stored[CONTENT_TYPE_TIMESTAMP] = content_type_timestamp.internal
         name = meta_name(timestamp, content_type_timestamp)
         layout, admission = (
-            self._layout(address.device),
+            self._layout(address.device, address.policy_index),
             WriteAdmission(timestamp, order, self.boot_time, is_post=True),
         )
         self._write(layout, address, b"", name, Metadata(address.name, stored), next_part_power, admission)
@@ -165,14 +165,23 @@ class DiskEngine:
         order: WriteOrder = WriteOrder.BY_DATE,
     ) -> None:
         stored = Metadata(address.name, {TIMESTAMP: timestamp.internal})
-        layout, admission = self._layout(address.device), WriteAdmission(timestamp, order, self.boot_time)
+        layout, admission = (
+            self._layout(address.device, address.policy_index),
+            WriteAdmission(timestamp, order, self.boot_time),
+        )
         self._write(layout, address, b"", tombstone_name(timestamp), stored, next_part_power, admission)
+
+    def restore(self, address: ObjectAddress, name: str, headers: dict[str, str], body: bytes) -> None:
+        """Durably writes the file for a record of another form. No promise blocks it, because it changes no name."""
+        layout = self._layout(address.device, address.policy_index)
+        self.free_space.take(layout.path, len(body))
+        self._write(layout, address, body, name, Metadata(address.name, headers), None, None)
 
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
         return nullcontext(SeparateWrites(self))
 
     def promise(self, address: ObjectAddress, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
-        layout = self._layout(address.device)
+        layout = self._layout(address.device, address.policy_index)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             for directory in (partition, layout.temporary(address.policy_index)):
@@ -193,7 +202,7 @@ class DiskEngine:
                 Promise(timestamp, now.now_s, now.boot, live.names).write(self.fs, path)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
-        layout = self._layout(address.device)
+        layout = self._layout(address.device, address.policy_index)
         partition = layout.partition(address.policy_index, address.partition)
         with disk_errors(address.device):
             self.fs.make_directories(partition)
@@ -204,7 +213,7 @@ class DiskEngine:
                         self.fs.unlink(path)
 
     def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
-        layout = self._layout(address.device)
+        layout = self._layout(address.device, address.policy_index)
         with disk_errors(address.device):
             # Read in this order, so that a promise that concurrently becomes the earlier one is not missed.
             last = Promise.read(self.fs, layout.promise(address))
@@ -221,7 +230,7 @@ class DiskEngine:
         Files are linked only under that lock, so a write that arrived after the corruption was detected is not
         quarantined.
         """
-        layout = self._layout(address.device)
+        layout = self._layout(address.device, address.policy_index)
         directory = layout.object(address)
         if not os.path.lexists(directory):
             return None
@@ -238,7 +247,7 @@ class DiskEngine:
         *,
         relist: bool = False,
     ) -> dict[str, str]:
-        layout = self._layout(device)
+        layout = self._layout(device, policy_index)
         directory = layout.partition(policy_index, partition)
         if not _is_partition(partition) or not _is_directory(device, directory):
             return {}
@@ -252,16 +261,17 @@ class DiskEngine:
 
     def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
         with disk_errors(device):
-            directory = self._layout(device).partition(policy_index, partition)
+            directory = self._layout(device, policy_index).partition(policy_index, partition)
             return scrub_partition(self.fs, directory, self._rules(), is_quick=is_quick)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
-        directory = self._layout(device).partition(policy_index, partition)
+        directory = self._layout(device, policy_index).partition(policy_index, partition)
         if suffixes and _is_partition(partition) and _is_directory(device, directory):
             with disk_errors(device):
                 PartitionHashes(self.fs, directory).invalidate(suffixes)
 
     def partitions(self, device: str, policy_index: int) -> list[str]:
+        self._layout(device, policy_index)
         return self._directories.numbered(device, policy_index)
 
     def partition(self, device: str, policy_index: int, partition: str) -> FilePartition:
@@ -278,7 +288,11 @@ class DiskEngine:
     def packed(self, device: str, policy_index: int) -> None:
         return None
 
+    def maintain(self, device: str, policy_index: int) -> bool:
+        return False
+
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
+        self._layout(device, policy_index)
         return self._directories.stamps(device, policy_index, partitions, now_s)
 
     def _write(
@@ -289,7 +303,7 @@ class DiskEngine:
         name: str,
         stored: Metadata,
         next_part_power: int | None,
-        admission: WriteAdmission,
+        admission: WriteAdmission | None,
     ) -> None:
         """Durably writes one complete file of a hash directory."""
         file = AnonymousFile(self.fs, layout, address, self._other_records)
@@ -309,7 +323,7 @@ class DiskEngine:
 
     def _is_damaged(self, address: ObjectAddress) -> bool:
         try:
-            found = open_object(self.fs, self._layout(address.device).object(address), address)
+            found = open_object(self.fs, self._layout(address.device, address.policy_index).object(address), address)
         except (DamagedObject, NameMismatch):
             return True
         if not isinstance(found, Absent):
@@ -319,8 +333,16 @@ class DiskEngine:
     def _move_to_quarantine(self, layout: DeviceLayout, policy_index: int, path: str) -> str | None:
         return move_to_quarantine(self.fs, path, layout.quarantine(policy_index), lambda: uuid.uuid4().hex)
 
-    def _layout(self, device: str) -> DeviceLayout:
-        return DeviceLayout(self.devices.path(device))
+    def _layout(self, device: str, policy_index: int) -> DeviceLayout:
+        """Raises DeviceUnavailable, also if the drive has packed objects of the policy that nothing else serves."""
+        layout = DeviceLayout(self.devices.path(device))
+        if self._other_records is no_other_records and layout.has_packed_records(policy_index):
+            raise DeviceUnavailable(
+                device,
+                f"{layout.packed(policy_index)} holds packed objects, which the engine of policy {policy_index} "
+                "cannot read; set its diskfile_module to egg:objstore#packed or egg:objstore#unpacking",
+            )
+        return layout
 
     def _rules(self) -> CleaningRules:
         return CleaningRules(self._clock.now(), self._reclaim_age_s)

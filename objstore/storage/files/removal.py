@@ -55,15 +55,20 @@ def remove_confirmed(
     return removed
 
 
-def remove_superseded(fs: Fs, partition_path: str, hash_hex: str, names: Collection[str]) -> None:
-    """Durably removes files that a durable packed record has superseded or replaced. Raises LockTimeout or OSError."""
+def remove_superseded(
+    fs: Fs, partition_path: str, hash_hex: str, names: Collection[str], *, is_copy: bool = False
+) -> None:
+    """Removes files that a durable packed record has superseded or replaced. Raises LockTimeout or OSError.
+
+    is_copy: The records have the same content, so it does no harm if a power failure brings the files back.
+    """
     suffix = hash_hex[-3:]
     directory = f"{partition_path}/{suffix}/{hash_hex}"
     with suppress(FileNotFoundError), PartitionHashes(fs, partition_path).changing(suffix):
         for name in sorted(names, reverse=True):  # Overflow files begin with a dot, and go after their owners.
             fs.unlink(f"{directory}/{name}")
-        # The record may be removed later, and a power failure must not bring these files back then.
-        fs.sync_directory(directory)
+        if not is_copy:
+            fs.sync_directory(directory)  # The record may be removed later, and these files must not be back then.
         if fs.remove_directory(directory):
             fs.remove_directory(f"{partition_path}/{suffix}")
 

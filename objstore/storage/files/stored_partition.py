@@ -74,6 +74,9 @@ class FilePartition:
     def changed_since(self, since_ns: int) -> Iterator[str]:
         return recent.changed_since(self.fs, self.path, since_ns)
 
+    def convert(self, limit: int) -> int:
+        return 0
+
     @property
     def rsync_directory(self) -> str:
         return self.path

@@ -115,7 +115,7 @@ class AnonymousFile:
         found: Metadata,
         next_part_power: int | None,
         rules: CleaningRules,
-        admission: WriteAdmission,
+        admission: WriteAdmission | None,
         *,
         is_small: bool = False,
     ) -> None:
@@ -163,7 +163,7 @@ class AnonymousFile:
             overflow.close()
         self.fs.sync_directory(self.directory)
 
-    def _link_under_lock(self, name: str, admission: WriteAdmission, unsynced: Sequence[int]) -> None:
+    def _link_under_lock(self, name: str, admission: WriteAdmission | None, unsynced: Sequence[int]) -> None:
         path = f"{self.directory}/{name}"
         promise = self.layout.promise(self.address)
         for attempt in range(MAX_LINK_ATTEMPTS):
@@ -172,15 +172,16 @@ class AnonymousFile:
                     PartitionHashes(self.fs, self.partition).changing(self.address.suffix, unsynced),
                     self._other_records(self.address, False) as others,
                 ):
-                    found = Promise.read(self.fs, promise)
-                    admission.check(found, self.address.name, partial(live_in, self.directory, others))
+                    if admission is not None:
+                        found = Promise.read(self.fs, promise)
+                        admission.check(found, self.address.name, partial(live_in, self.directory, others))
                     try:
                         self._link_or_replace(path)
                     except FileNotFoundError:
                         # The hasher removed the empty directory. It cannot do so again while the lock is held.
                         self._unsynced += self.fs.create_directories(self.directory)
                         self._link_or_replace(path)
-                    if admission.order is WriteOrder.PROMISED:
+                    if admission is not None and admission.order is WriteOrder.PROMISED:
                         self.fs.unlink(promise)
                 return
             except FileNotFoundError:

@@ -191,6 +191,9 @@ class MemoryEngine:
     def packed(self, device: str, policy_index: int) -> MemoryPacking:
         return MemoryPacking(partial(self.partition, device, policy_index), partial(self.hashes, device, policy_index))
 
+    def maintain(self, device: str, policy_index: int) -> bool:
+        return False
+
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         drive = self.drive(device)
         with drive.lock:

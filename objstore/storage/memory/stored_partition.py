@@ -93,6 +93,9 @@ class MemoryPartition:
         with self.drive.lock:
             return iter(sorted(key for key, found in self._objects.items() if found.changed_ns >= since_ns))
 
+    def convert(self, limit: int) -> int:
+        return 0
+
     @property
     def rsync_directory(self) -> None:
         return None

@@ -21,6 +21,7 @@ from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.packed.batch import GroupCommit, PackedBatch, posted_headers
 from objstore.storage.packed.bulk import BulkAccess
+from objstore.storage.packed.compaction import Compaction
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys, suffix_hashes
 from objstore.storage.packed.log import Log
@@ -214,6 +215,9 @@ class PackedEngine:
 
     def packed(self, device: str, policy_index: int) -> BulkAccess:
         return BulkAccess(self.drive(device, policy_index))
+
+    def maintain(self, device: str, policy_index: int) -> bool:
+        return Compaction(self.drive(device, policy_index).log, is_retiring=not self._is_packing).step()
 
     def change_tokens(self, device: str, policy_index: int, partitions: Sequence[int], now_s: float) -> list[bytes]:
         drive = self.drive(device, policy_index)

@@ -28,12 +28,12 @@ from objstore.storage.packed.tail import Tail
 PREFIX = "index-"
 _SCHEMA = """
 CREATE TABLE objects (key BLOB PRIMARY KEY, row BLOB, crc INTEGER, fingerprint INTEGER) WITHOUT ROWID;
-CREATE TABLE replaced (key BLOB, row BLOB);
+CREATE TABLE replaced (key BLOB, row BLOB, successor BLOB);
 CREATE TABLE volumes (number INTEGER PRIMARY KEY, dead_bytes INTEGER);
 CREATE TABLE partitions (number INTEGER PRIMARY KEY, changed INTEGER);
 CREATE TABLE progress (checkpoint INTEGER, power INTEGER, floor INTEGER);
-CREATE TRIGGER updated AFTER UPDATE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row); END;
-CREATE TRIGGER deleted AFTER DELETE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row); END;
+CREATE TRIGGER updated AFTER UPDATE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row, new.row); END;
+CREATE TRIGGER deleted AFTER DELETE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row, x''); END;
 """
 _UPSERT = (
     "INSERT INTO objects VALUES {} ON CONFLICT (key) "
@@ -160,9 +160,9 @@ class Index:
     def dead_bytes(self) -> dict[int, int]:
         return dict(self._all("SELECT number, dead_bytes FROM volumes"))
 
-    def replaced(self, limit: int) -> list[tuple[int, bytes, bytes]]:
-        """Returns the number, key and row of the oldest replaced rows."""
-        return self._all("SELECT rowid, key, row FROM replaced ORDER BY rowid LIMIT ?", (limit,))
+    def replaced(self, limit: int) -> list[tuple[int, bytes, bytes, bytes]]:
+        """Returns the number, key, row and succeeding row of the oldest replaced rows."""
+        return self._all("SELECT rowid, key, row, successor FROM replaced ORDER BY rowid LIMIT ?", (limit,))
 
     def replaced_among(self, keys: Sequence[bytes]) -> set[bytes]:
         return {key for (key,) in self._among("SELECT key FROM replaced WHERE key IN ({})", keys)}

@@ -25,7 +25,7 @@ from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import records
 from objstore.storage.packed.head import HEAD, Head
 from objstore.storage.packed.index import Index, IndexDamaged
-from objstore.storage.packed.records import FIELDS, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
+from objstore.storage.packed.records import FIELDS, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
 from objstore.storage.packed.recovery import Recovery
 from objstore.storage.packed.rows import ENTRY, OFFSET_BITS, OFFSET_MASK, applied
 from objstore.storage.packed.view import LogView, Outdated
@@ -35,7 +35,8 @@ LOCK, RESERVE = ".lock", "reserve"
 LOCK_TIMEOUT_S = 10.0
 VOLUME_BYTES_MIN, VOLUME_BYTES_MAX = 64 << 20, 1 << 30
 """A volume is sealed at a sixteenth of the log's size, within these limits."""
-RESERVE_BYTES_MAX = 16 << 20
+RESERVE_BYTES_MIN, RESERVE_BYTES_MAX = 256 << 10, 16 << 20
+"""The reserve is the first of these, plus the size of the log up to the second."""
 CHECK_INTERVAL_S = 5.0
 """The minimum time between two searches for lost files, each of which costs a stat() for every volume."""
 _RETRY_S = 5.0
@@ -168,14 +169,18 @@ class Log:
 
     def keep_reserve(self, view: LogView) -> None:
         """Sets space aside for compaction, if the drive has it."""
-        wanted = min(
+        wanted = RESERVE_BYTES_MIN + min(
             RESERVE_BYTES_MAX, sum(each.size for each in view.volumes.values()) + (view.head.end & OFFSET_MASK)
         )
         path = f"{self.directory}/{RESERVE}"
         with suppress(OSError):
-            if not os.path.exists(path) or os.stat(path).st_blocks * 512 < wanted // 2:
+            reserved = os.stat(path).st_blocks * 512 if os.path.exists(path) else 0
+            if reserved < wanted // 2 and self.fs.free_space(self.directory)[0] >= wanted:
                 file = Descriptor(self.fs.open_append(path))
                 self.fs.preallocate(file.fd, wanted)
+
+    def is_full(self) -> bool:
+        return self.fs.free_space(self.directory)[0] < 4 * RESERVE_BYTES_MAX
 
     def release_reserve(self) -> bool:
         """Frees the reserved space. Returns False if there was none."""
@@ -199,7 +204,7 @@ class Log:
                 break
             except LockTimeout:
                 if is_rebuilding:
-                    raise Rebuilding(self._device) from None
+                    raise Rebuilding(self.device) from None
                 raise
             except FileNotFoundError:
                 if is_retry:
@@ -234,17 +239,17 @@ class Log:
             try:
                 head_file = recovery.run(must_rebuild=must_rebuild)
                 if head_file is None:
-                    raise Rebuilding(self._device)
+                    raise Rebuilding(self.device)
                 self._count_loss()
                 view = self._view = LogView.open(self.fs, self.directory, head_file)
                 return view
             except (Outdated, IndexDamaged):
                 must_rebuild = True
             except UnknownVersion as error:
-                raise DeviceUnavailable(self._device, f"{self.directory}/{error}") from None
+                raise DeviceUnavailable(self.device, f"{self.directory}/{error}") from None
             except OSError:
                 # SQLite needs a little space even to open the index, and reports its lack as an I/O error.
-                if self.fs.free_space(self.directory)[0] > RESERVE_BYTES_MAX or not self.release_reserve():
+                if not self.is_full() or not self.release_reserve():
                     raise
         raise OSError(errno.EIO, "the log is still damaged after its recovery", self.directory)
 
@@ -258,7 +263,7 @@ class Log:
     def _refuse_after_loss(self, losses_before: int) -> None:
         """Fails a call during which the drive became stale, because its caller has already found it to be in sync."""
         if self._losses != losses_before:
-            raise Rebuilding(self._device)
+            raise Rebuilding(self.device)
 
     def _is_complete(self, view: LogView) -> bool:
         head, volumes = view.head, read_manifest(self.fs, self.directory)
@@ -311,7 +316,7 @@ class Log:
         self.keep_reserve(view)
 
     @property
-    def _device(self) -> str:
+    def device(self) -> str:
         return os.path.basename(self._drive.path)
 
 
@@ -387,6 +392,17 @@ class Transaction:
         self._parts.append(b"".join((PREFIX.pack(self._salt, 0, crc32(checked, offset)), checked, metadata, body)))
         self._added.append((offset, size, kind, key, name, body_size, written_ticks, False))
         self._end += size
+
+    def copy(self, kind: int, data: bytes) -> None:
+        """Adds a copy of a record. It keeps its checksums, so that damage stays detectable."""
+        _, _, _, _, name_size, metadata_size, body_size, metadata_crc, body_crc, key, written = HEADER.unpack_from(data)
+        name, payload = data[HEADER_BYTES : HEADER_BYTES + name_size], data[HEADER_BYTES + name_size :]
+        fields = FIELDS.pack(kind, name_size, metadata_size, body_size, metadata_crc, body_crc, key, written)
+        entry = ENTRY.pack(self._end, len(data), body_size, written, name_size) + name
+        self.rows[key] = entry if kind == ONLY else applied(self.row(key), kind, entry)
+        self._parts.append(records.placed(self._salt, self._end & OFFSET_MASK, fields + name) + payload)
+        self._added.append((self._end & OFFSET_MASK, len(data), kind, key, name, body_size, written, False))
+        self._end += len(data)
 
     def keep(self, key: bytes, names: Collection[str] = ()) -> None:
         """Removes the records of a key, except those with these names."""

@@ -8,12 +8,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 
+from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import Timestamp
 from objstore.storage.address import is_suffix
 from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.files.removal import REPLICATION_LOCK
 from objstore.storage.files.stored_partition import FilePartition
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.packed.bulk import BulkAccess, is_written_since
+from objstore.storage.packed.conversion import Conversion
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import ObjectParts, consistently, file_names
 from objstore.storage.packed.rows import ENTRY, names_of
@@ -30,6 +33,7 @@ class PackedPartition:
         self._files = files
         self._listed: tuple[object, dict[str, dict[str, bytes]]] | None = None
         self._has_removed = False
+        self._conversion: Conversion | None = None
 
     # Replication
 
@@ -84,8 +88,15 @@ class PackedPartition:
 
     @contextmanager
     def replicating(self, timeout_s: float) -> Iterator[None]:
-        with self._files.replicating(timeout_s):
-            yield
+        # The lock is outside the partition's directory, which a partition without files should not have.
+        fs, path = self._drive.fs, f"{self._drive.top}/{REPLICATION_LOCK}-{self._partition}"
+        fs.make_directories(self._drive.top)
+        with fs.lock(path, timeout_s):
+            try:
+                yield
+            finally:
+                with suppress(OSError):
+                    fs.unlink(path)
 
     def remove_confirmed(self, suffix: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         removed = BulkAccess(self._drive).remove_confirmed(self._partition, confirmed, unsafe_since_ns)
@@ -102,6 +113,14 @@ class PackedPartition:
         rows = self._drive.partition_rows(self._partition)
         recent = {key.hex() for key, row in rows.items() if is_written_since(row, since_ns)}
         return iter(sorted(recent.union(self._files.changed_since(since_ns))))
+
+    def convert(self, limit: int) -> int:
+        self._conversion = self._conversion or Conversion(self._drive, self._partition)
+        moved = self._conversion.step(limit)
+        if not moved and self._drive.is_packing:
+            with suppress(LockTimeout), self.replicating(0.0):
+                self._files.remove_if_empty()
+        return moved
 
     # rsync
 

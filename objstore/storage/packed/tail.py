@@ -20,17 +20,30 @@ class Tail:
     """The changes between two positions of a log.
 
     rows: The current row of each changed object, by key. It takes precedence over the index.
-    replaced: Rows that these records have replaced, other than those in the index.
+    replaced: The key, the old row and the new row of each change whose old row is not in the index.
+    first_ticks: The time of writing of the first record.
     dead_bytes: By volume number, the size of the records that were never live or are already erased.
     """
 
-    __slots__ = ("end", "size", "rows", "replaced", "dead_bytes", "_keys", "_positions", "_grouped", "_groups")
+    __slots__ = (
+        "end",
+        "size",
+        "first_ticks",
+        "rows",
+        "replaced",
+        "dead_bytes",
+        "_keys",
+        "_positions",
+        "_grouped",
+        "_groups",
+    )
 
     def __init__(self, start: int) -> None:
         self.end = start
         self.size = 0
         self.rows: dict[bytes, bytes] = {}
-        self.replaced: list[tuple[bytes, bytes]] = []
+        self.replaced: list[tuple[bytes, bytes, bytes]] = []
+        self.first_ticks = 0
         self.dead_bytes = Counter[int]()
         self._keys: list[bytes] = []
         self._positions = array("Q")
@@ -56,11 +69,13 @@ class Tail:
                 row = ENTRY.pack(base + offset, size, body_size, written_ticks, len(name)) + name
                 before = rows.get(key)
                 if kind != ONLY:
-                    if kind != KEEP:
-                        self.replaced.append((key, row))  # It is dead on arrival if an earlier record supersedes it.
-                    row = applied(stored(key) if before is None else before, kind, row) if name else b""
+                    entry, row = row, applied(stored(key) if before is None else before, kind, row) if name else b""
+                    if kind != KEEP and entry not in row:
+                        self.replaced.append((key, entry, row))
                 if before:
-                    self.replaced.append((key, before))
+                    self.replaced.append((key, before, row))
+                elif not rows:
+                    self.first_ticks = written_ticks
                 rows[key] = row
                 self._keys.append(key)
                 self._positions.append(base + offset + size)

@@ -1,0 +1,107 @@
+"""The FormatInspector of the packed engine (storage/inspection.py). It covers the log; the files have their own."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import lru_cache
+from itertools import islice
+from pathlib import Path
+
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.drive import PACKED, DriveDirectories
+from objstore.storage.engine import TIMESTAMP, data_headers
+from objstore.storage.packed.head import HEAD
+from objstore.storage.packed.local_reader import ReadOnlyLog
+from objstore.storage.packed.records import ADDED, ONLY, Record, decode
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
+from objstore.storage.packed.volumes import Descriptor, UnknownVersion, present_volumes, scan
+from objstore.storage.replicas import DamagedObject
+from objstore.storage.resolve import resolve
+from objstore.storage.stored_file import PackedRecord, StoredFile
+
+_BLOCK_BYTES = 512
+_SAMPLED_RECORDS_MAX = 1000
+"""The number of records of each volume that a sample may look at."""
+
+
+class PackedInspector:
+    never_copied = (f"{PACKED}/***",)
+
+    def partitions(self, top: Path) -> list[str]:
+        directory = str(top / PACKED)
+        return list(_partitions(directory, Fs().content(f"{directory}/{HEAD}"))) if os.path.lexists(directory) else []
+
+    def count(self, top: Path) -> int:
+        view = ReadOnlyLog(Fs(), str(top / PACKED)).view()
+        return 0 if view is None else view.sums(0, 0)[0]
+
+    def estimated_bytes(self, top: Path, sampled: int, entries_max: int) -> int | None:
+        try:
+            volumes = present_volumes(str(top / PACKED)).values()
+            return sum((top / PACKED / volume.name).stat().st_blocks for volume in volumes) * _BLOCK_BYTES
+        except (FileNotFoundError, NotADirectoryError):
+            return 0
+        except (OSError, UnknownVersion):
+            return None
+
+    def sample_names(self, drive: Path, count: int) -> Iterator[tuple[Path, str, str]]:
+        for top in ("objects", "objects-*"):
+            for path, key, _, record in islice(_intact_records(drive, top), count):
+                yield path, record.path, key.hex()
+
+    def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]:
+        for _, _, name, _ in islice(_intact_records(drive, "objects*"), count):
+            yield name, _timestamp_of(name)
+
+    def records(self, drive: Path, policy_index: int, hash_hex: str) -> list[PackedRecord]:
+        view = ReadOnlyLog(Fs(), DriveDirectories(str(drive)).packed(policy_index)).view()
+        if view is None:
+            return []
+        key, found = bytes.fromhex(hash_hex), []
+        partition = str(int.from_bytes(key[:4]) >> 32 - view.index.progress().power)
+        for name, entry in sorted(entries_of(view.row(key)).items()):
+            path, headers, body, crc = view.read(key, name.encode(), entry.position, entry.size)
+            timestamp, is_data = _timestamp_of(name), resolve([name]).data is not None
+            headers = (
+                data_headers(timestamp, headers, len(body), crc)
+                if is_data
+                else {TIMESTAMP: timestamp.internal, **headers}
+            )
+            stored = StoredFile(
+                path, headers, len(body), [body].__iter__ if is_data else None, hash_hex, partition, policy_index
+            )
+            volume = Path(view.directory, view.volumes[entry.position >> OFFSET_BITS].name)
+            found.append(PackedRecord(name, volume, entry.position & OFFSET_MASK, stored))
+        return found
+
+
+@lru_cache(maxsize=256)
+def _partitions(directory: str, head: bytes | None) -> tuple[str, ...]:
+    """The head is part of the cache's key, so that status costs nothing while a drive is idle."""
+    view = ReadOnlyLog(Fs(), directory).view()
+    return () if view is None else tuple(map(str, view.partitions(view.index.progress().power)))
+
+
+def _intact_records(drive: Path, top: str) -> Iterator[tuple[Path, bytes, str, Record]]:
+    """Yields the volume, key, name and content of some records. It needs no index, and skips what it cannot read."""
+    for directory in sorted(drive.glob(f"{top}/{PACKED}")):
+        with suppress(OSError, UnknownVersion):
+            for volume in present_volumes(str(directory)).values():
+                file = Descriptor(os.open(directory / volume.name, os.O_RDONLY))
+                for offset, size, kind, key, name, *_ in islice(
+                    scan(file.fd, volume.salt, 0, volume.size), _SAMPLED_RECORDS_MAX
+                ):
+                    if kind in (ONLY, ADDED):
+                        with suppress(DamagedObject):
+                            record = decode(os.pread(file.fd, size, offset), offset, key, name)
+                            yield directory / volume.name, key, name.decode(), record
+
+
+def _timestamp_of(name: str) -> Timestamp:
+    live = resolve([name])
+    file = live.data or live.tombstone or live.meta
+    assert file is not None, "only the names of resolve.py are stored"
+    return file.timestamp
