@@ -33,6 +33,11 @@ class Policy:
     def names(self) -> tuple[str, ...]:
         return (self.name, *self.aliases)
 
+    @property
+    def has_packed_objects(self) -> bool:
+        """Whether the policy's drives may hold packed objects."""
+        return self.engine in (PACKED_ENGINE, UNPACKING_ENGINE)
+
     def directory(self, base: str) -> str:
         """Returns the name of this policy's directory: "objects" gives objects, objects-1, and so on."""
         return policy_directory(base, self.index)

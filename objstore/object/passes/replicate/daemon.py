@@ -36,6 +36,7 @@ from objstore.core.errors import DeviceUnavailable, DomainError
 from objstore.core.policy import Policies, policy_directory
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
+from objstore.object.passes.replicate.maintenance import MaintenanceJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.peers.failure import NodeFailure
@@ -117,7 +118,9 @@ class UnavailableDriveJob(PassJob):
     reason: str
 
 
-ReplicateJob = PartitionJob | ObjectTokenCheckJob | DigestExchangeJob | ObjectBackfillJob | UnavailableDriveJob
+ReplicateJob = (
+    PartitionJob | ObjectTokenCheckJob | DigestExchangeJob | ObjectBackfillJob | UnavailableDriveJob | MaintenanceJob
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,7 +197,14 @@ class ObjectReplicator:
                 except OSError as error:
                     yield UnavailableDriveJob(_place(device, policy.index), device, str(error))
         yield from later
+        yield from self._maintenance_jobs(scope, devices)
         yield from self._out_of_service(scope, rings.values(), among=devices)
+
+    def _maintenance_jobs(self, scope: PassScope, devices: Sequence[str]) -> Iterator[MaintenanceJob]:
+        for policy in self.policies:
+            if scope.partitions is None and scope.has_policy(policy.index) and policy.has_packed_objects:
+                for device in devices:
+                    yield MaintenanceJob(f"{_place(device, policy.index)}: maintenance", device, policy.index)
 
     def _out_of_service(
         self, scope: PassScope, rings: Collection[Ring], among: Sequence[str]
@@ -303,6 +313,8 @@ class ObjectReplicator:
         if isinstance(job, UnavailableDriveJob):
             _log.warning("job=%s: not replicated: %s", job.key, job.reason)
             return {FAILURES: 1}
+        if isinstance(job, MaintenanceJob):
+            return job.run(self.engines[job.policy_index], self.threads, self.clock)
         if isinstance(job, ObjectBackfillJob):
             return self._backfill(job)
         if isinstance(job, DigestExchangeJob):
