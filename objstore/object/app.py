@@ -28,7 +28,7 @@ from objstore.object.handlers.read import ReadHandler
 from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.times import RepairPushHandler, TimesHandler
-from objstore.object.handlers.writes import RecordWrites
+from objstore.object.handlers.writes import RecordCommits
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import ContainerUpdates, UpdateDelivery
@@ -128,7 +128,7 @@ def build(
             BATCH: BatchHandler(lambda request: app.respond(request)),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
-            WRITES: write_channel_handler(RecordWrites(context, held).commit, context.logger),
+            WRITES: write_channel_handler(RecordCommits(context, held).commit, context.logger),
             PROMISE: PromiseHandler(context, aborted),
             SPREAD: RepairPushHandler(context, _sender(settings), aborted),
         },

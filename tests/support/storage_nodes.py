@@ -63,14 +63,16 @@ PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeo
 
 
 class StorageNodes:
-    def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", **proxy_settings):
+    def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", engine="", **proxy_settings):
         """Stores the options.
 
         row_timeout: Seconds that a server waits for its container or account update. It is long because a late update
         would be left to an updater, and none runs here.
+        engine: The diskfile_module of the default policy.
         """
         self.directory = directory
         self.row_timeout = row_timeout
+        self.engine = engine
         self.node_count = nodes
         self.replicas = min(replicas, nodes)
         self.proxy_settings = {"account_autocreate": "yes", **PATIENT, **proxy_settings}
@@ -86,7 +88,12 @@ class StorageNodes:
     def __enter__(self):
         self._stack.enter_context(idle_clock.running())
         consistency = self.proxy_settings.get("consistency", "available")
-        (self.directory / "swift.conf").write_text(f"{SWIFT_CONF}[objstore]\nconsistency = {consistency}\n")
+        conf = (
+            SWIFT_CONF.replace("name = gold\n", f"name = gold\ndiskfile_module = {self.engine}\n")
+            if self.engine
+            else SWIFT_CONF
+        )
+        (self.directory / "swift.conf").write_text(f"{conf}[objstore]\nconsistency = {consistency}\n")
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
         for node in range(self.node_count):
             (self.device_root(node) / f"sd{node}").mkdir(parents=True)

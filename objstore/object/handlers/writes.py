@@ -26,7 +26,7 @@ _Write = tuple[Record, ObjectRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
 
 
-class RecordWrites:
+class RecordCommits:
     def __init__(self, context: ObjectContext, held: HeldRows) -> None:
         self._context = context
         self._held = held

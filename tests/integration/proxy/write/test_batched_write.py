@@ -1,0 +1,129 @@
+"""Small writes of a packed policy travel as records, and whatever a record cannot do falls back to HTTP."""
+
+import json
+import time
+
+import pytest
+
+from objstore.http.server.write_channel import Lanes
+from objstore.object.handlers.writes import RecordCommits
+from objstore.object.updates import held_rows
+from objstore.proxy.write import batched_write
+from objstore.proxy.write.batched_write import BatchedWrite
+from objstore.runtime import green
+from tests.support.storage_nodes import StorageNodes, eventually
+
+CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
+
+
+@pytest.fixture
+def nodes(tmp_path):
+    with StorageNodes(tmp_path, nodes=3, engine="egg:objstore#packed", consistency="strong") as running:
+        running.proxy().put(CONTAINER)
+        yield running
+
+
+def connected_proxy(nodes, kinds=("object", "container")):
+    """Returns a proxy whose channels to these kinds of servers are open."""
+    proxy = nodes.proxy()
+    pool = proxy.app._services.caller.pool
+    addresses = [("127.0.0.1", nodes.port(node, kind)) for node in range(3) for kind in kinds]
+    eventually(lambda: None not in [pool.write_channel(address, 10) for address in addresses], "channels are open")
+    nodes.seen.clear()
+    return proxy
+
+
+def http_writes(nodes):
+    return [(kind, method) for kind, _, method, *_ in nodes.seen if kind != "account" and method in ("PUT", "DELETE")]
+
+
+def listed(proxy):
+    return [(row["name"], row["bytes"]) for row in json.loads(proxy.get(CONTAINER).body)]
+
+
+def async_pendings(nodes):
+    return [path for path in nodes.directory.glob("node*/sd*/async_pending/*/*") if path.is_file()]
+
+
+@pytest.mark.parametrize("body", [b"", b"body", b"x" * 65536], ids=["empty", "short", "largest"])
+def test_a_put_and_a_delete_need_no_http_request(nodes, body):
+    proxy, name = connected_proxy(nodes), 'a "b"/c%41'
+    headers = {"X-Object-Meta-Colour": "blue", "Content-Language": "de", "X-Unknown": "x", "Content-Type": "a/b"}
+    assert proxy.put(f"{CONTAINER}/{name}", headers, body=body).status == 201
+    read = proxy.get(f"{CONTAINER}/{name}")
+    assert read.body == body and "x-unknown" not in read.headers
+    assert [read.headers[key] for key in ("x-object-meta-colour", "content-language", "content-type")] == [
+        "blue", "de", "a/b",
+    ]  # fmt: skip
+    assert listed(proxy) == [(name, len(body))]
+    assert [proxy.delete(f"{CONTAINER}/{name}").status for _ in range(2)] == [204, 404]
+    assert (proxy.get(f"{CONTAINER}/{name}").status, listed(proxy), http_writes(nodes)) == (404, [], [])
+
+
+def test_concurrent_writes_share_batches(nodes, monkeypatch):
+    proxy, sizes, submit = connected_proxy(nodes), [], Lanes.submit
+    proxy.put(PATH, body=b"a")
+    monkeypatch.setattr(Lanes, "submit", lambda *call: sizes.append(len(call[2])) or submit(*call))
+    tasks = [green.spawn(proxy.put, f"{PATH}{number}", body=b"a") for number in range(20)]
+    assert [task.join().status for task in tasks] == [201] * 20
+    assert sum(sizes) == 20 * 6 and len(sizes) <= 20 * 3 and len(listed(proxy)) == 21
+
+
+def test_a_write_behind_a_later_timestamp_is_declined_and_retried(nodes):
+    proxy = connected_proxy(nodes)
+    assert proxy.put(PATH, {"X-Timestamp": f"{time.time() + 100:.5f}"}, body=b"old").status == 201
+    assert proxy.put(PATH, body=b"newer").status == 201
+    assert (proxy.get(PATH).body, listed(proxy)) == (b"newer", [("o", 5)])
+    assert http_writes(nodes) == [("object", "PUT")] * 3
+
+
+def test_a_body_that_is_damaged_in_transit_is_sent_again(nodes, monkeypatch):
+    proxy = connected_proxy(nodes)
+    monkeypatch.setattr(batched_write, "crc32c", lambda body: 1)
+    assert proxy.put(PATH, body=b"body").status == 201
+    assert proxy.get(PATH).body == b"body" and http_writes(nodes).count(("object", "PUT")) == 3
+
+
+def test_a_malformed_record_costs_the_others_nothing(nodes, monkeypatch):
+    proxy, parse = connected_proxy(nodes), RecordCommits._parse
+
+    def spoil(self, device, policy_index, record):
+        if record.body == b"bad":
+            record.fields = [*record.fields[:4], {"etag": 7}]
+        return parse(self, device, policy_index, record)
+
+    monkeypatch.setattr(RecordCommits, "_parse", spoil)
+    tasks = [green.spawn(proxy.put, f"{CONTAINER}/{name}", body=name.encode()) for name in ("a", "bad", "c")]
+    assert [task.join().status for task in tasks] == [201] * 3
+    assert {environ["PATH_INFO"].split("/")[-1] for environ in nodes.asked("object", "PUT")} == {"bad"}
+
+
+@pytest.mark.parametrize("old_kind, new_kind", [("object", "container"), ("container", "object")])
+def test_servers_without_the_protocol_get_http_requests(nodes, old_kind, new_kind):
+    nodes.refuses = lambda kind, node, environ: kind == old_kind and environ["REQUEST_METHOD"] == "WRITES"
+    proxy = connected_proxy(nodes, [new_kind])
+    assert (proxy.put(PATH, body=b"a").status, listed(proxy)) == (201, [("o", 1)])
+    assert http_writes(nodes).count(("object", "PUT")) == 3
+
+
+def test_a_write_succeeds_without_one_drive_and_its_row_is_kept_for_it(nodes):
+    proxy = connected_proxy(nodes)
+    nodes.unplug(0)
+    assert (proxy.put(PATH, body=b"a").status, listed(proxy)) == (201, [("o", 1)])
+    assert len(async_pendings(nodes)) == 1
+
+
+def test_object_servers_keep_the_row_of_a_proxy_that_fails(nodes, monkeypatch):
+    proxy = connected_proxy(nodes)
+    monkeypatch.setattr(held_rows, "CHECK_S", 0.01)
+    assert proxy.put(f"{PATH}-confirmed", body=b"a").status == 201
+
+    def fail(*_):
+        proxy.app._services.caller.pool.close()
+        raise green.GreenletExit
+
+    monkeypatch.setattr(BatchedWrite, "_send_row", fail)
+    with pytest.raises(green.GreenletExit):
+        proxy.put(PATH, body=b"a")
+    eventually(lambda: len(async_pendings(nodes)) >= 3, "every replica has stored the row")
+    assert len({path.name for path in async_pendings(nodes)}) == 1
