@@ -2,7 +2,7 @@
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
                                 [--peer-dir DIR] [--fill 100000] [--drives 4] [--swift] [--only get-4k,head]
-                                [--scale 0.3] [--runs 3] [--profile]
+                                [--packed] [--scale 0.3] [--runs 3] [--profile]
 
 Both servers receive the same requests, signed with Signature Version 4, in alternating runs. objstore runs as a new
 cluster with the defaults of `objstore up`. The CPU time and memory of the other server are those of the processes that
@@ -362,6 +362,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--peer-dir", type=Path, help="directory of the other server's data, to compare disk space")
     parser.add_argument("--fill", type=int, default=0, metavar="N", help="first bring both servers to N objects")
     parser.add_argument("--drives", type=int, default=0, metavar="N", help="run objstore as one node with N drives")
+    parser.add_argument("--packed", action="store_true", help="run objstore with the packed engine")
     parser.add_argument("--swift", action="store_true", help="send objstore's requests through the Swift API")
     parser.add_argument("--no-daemons", action="store_true", help="run objstore without its daemons")
     parser.add_argument("--only", default=",".join(case.name for case in CASES), help="operations to measure")
@@ -389,6 +390,8 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     peer = Server(address, lambda: pids if is_local else [], [options.peer_dir] if options.peer_dir else [])
     folder = options.dir.resolve() if options.keep else Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
     cluster, folders = own_cluster(folder, options.drives)
+    if options.packed:
+        cluster.use_engine("egg:objstore#packed")
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
         server = Server(cluster.address, lambda: [process.pid for process in cluster.processes()], folders)

@@ -279,6 +279,12 @@ class Cluster:
         file = self.init().directory.swift_conf
         file.write_text(_with_setting(file.read_text(), section, key, str(value)))
 
+    def use_engine(self, module: str) -> None:
+        """Sets the diskfile_module of every policy."""
+        for section in read_ini(self.init().directory.swift_conf).sections:
+            if section.startswith("storage-policy:"):
+                self.configure_cluster(section, "diskfile_module", module)
+
     def add_user(self, name: str, key: str, *groups: str) -> None:
         """Adds the user ACCOUNT:USER with exactly these groups. A running cluster applies it within a second."""
         arguments: list[object] = ["--no-groups"]

@@ -22,9 +22,7 @@ DAEMONS = ("object-replicator", "object-auditor")
 def use_memory_engine(cluster: Cluster, interval_s: float) -> None:
     """Configures a cluster that has not started yet. interval_s is the pause between the daemons' passes."""
     directory = cluster.init().directory
-    for section in read_ini(directory.swift_conf).sections:
-        if section.startswith("storage-policy:"):
-            cluster.configure_cluster(section, "diskfile_module", "egg:objstore#testing.memory")
+    cluster.use_engine("egg:objstore#testing.memory")
     ini = read_ini(directory.server_conf(directory.node_names()[0], "object"))
     pipeline = ini.entries("pipeline:main")["pipeline"].value
     cluster.configure("pipeline:main", "pipeline", f"daemons {pipeline}", kind="object")
