@@ -107,7 +107,12 @@ class PolicySettings(Settings):
     deprecated: bool = setting(
         "no", boolean, "Refuse new containers with this policy. Existing ones stay readable and writable."
     )
-    diskfile_module: str = setting("", text, "The storage engine: empty or egg:swift#replication.fs.", advanced=True)
+    diskfile_module: str = setting(
+        "",
+        text,
+        "The storage engine: empty for Swift's layout, or the experimental egg:objstore#packed.",
+        advanced=True,
+    )
 
 
 @dataclass(frozen=True)
@@ -240,5 +245,11 @@ def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str,
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
             invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
     if settings.diskfile_module not in _ENGINES:
-        invalid.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
+        invalid.append(
+            (
+                "diskfile_module",
+                settings.diskfile_module,
+                "nothing, or egg:swift#replication.fs, or egg:objstore#packed",
+            )
+        )
     return invalid
