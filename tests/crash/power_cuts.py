@@ -45,6 +45,14 @@ class CrashingFs(RecordingFs):
         self._do("remove directory", path)
         return super().remove_directory(path)
 
+    def write_at(self, fd: int, data: bytes, offset: int) -> None:
+        self._do("write")
+        super().write_at(fd, data, offset)
+
+    def punch_hole(self, fd: int, offset: int, size: int) -> None:
+        self._do("punch hole")
+        super().punch_hole(fd, offset, size)
+
     def link_name(self, source: str, target: str) -> None:
         self._do("link", target)
         super().link_name(source, target)

@@ -11,7 +11,7 @@ Shadow records data as durable only when the code requests it with sync, sync_da
 - A directory has the names of its last sync. Every name that was added, removed or replaced since then has either its
   old or its new state. A rename is atomic.
 - A SQLite database is as the process left it. Its own syncs (synchronous=EXTRA) bypass the seam, so its commits and
-  rollback journals are treated as durable. Its name, the pending file and the surrounding directories are not.
+  journals are treated as durable. Its name, the pending file and the surrounding directories are not.
 
 A Choices object selects the outcome, either at random (ByChance) or by enumerating all outcomes (tests/crash).
 """
@@ -26,6 +26,7 @@ from typing import Protocol
 
 Entries = dict[str, int]
 _SQLITE = b"SQLite format 3\0"
+_JOURNALS = ("-journal", "-wal")
 
 
 class Content:
@@ -188,7 +189,7 @@ class _Rebuilt:
         found = {name: inode for name, inode in durable.items() if now.get(name) == inode}
         changed = [name for name in {**durable, **now} if durable.get(name) != now.get(name)]
         for name in changed:
-            if name.endswith("-journal"):
+            if name.endswith(_JOURNALS):
                 is_new = True
             else:
                 moved = [number for number in (durable.get(name), now.get(name)) if number in together]
@@ -212,7 +213,7 @@ class _Rebuilt:
         if there is None:  # The file was unlinked, but the removal did not survive.
             return durable
         now = Content.of(there)
-        if now.data.startswith(_SQLITE) or there.endswith("-journal"):
+        if now.data.startswith(_SQLITE) or there.endswith(_JOURNALS):
             return now
         if durable is not None and durable.data == now.data and durable.attributes == now.attributes:
             return now

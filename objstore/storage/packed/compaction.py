@@ -125,15 +125,19 @@ class Compaction(NamedTuple):
     def _is_merge_due(self, view: LogView) -> bool:
         tail = view.tail
         age_s = abs(self.log.clock.now().ticks - tail.first_ticks) / TICKS_PER_SECOND
-        return bool(tail.rows) and (age_s >= MERGE_AFTER_S or tail.is_full or self._is_short_of_space())
+        return bool(tail.rows) and (age_s >= MERGE_AFTER_S or tail.is_full or self._is_short_of_space(view))
 
-    def _is_short_of_space(self) -> bool:
+    def _is_short_of_space(self, view: LogView) -> bool:
         free_bytes, total_bytes = self.log.fs.free_space(self.log.directory)
-        return free_bytes < FULL_BELOW * total_bytes
+        wanted, reserved = self.log.reserve(view)
+        return free_bytes - (wanted - reserved) < FULL_BELOW * total_bytes
 
     def _victims(self, view: LogView, dead_bytes: dict[int, int], is_retired: bool) -> list[Volume]:
         """Returns the volumes that are worth compacting, the most rewarding first."""
-        active, share = view.head.end >> OFFSET_BITS, DEAD_SHARE_WHEN_FULL if self._is_short_of_space() else DEAD_SHARE
+        active, share = (
+            view.head.end >> OFFSET_BITS,
+            DEAD_SHARE_WHEN_FULL if self._is_short_of_space(view) else DEAD_SHARE,
+        )
         shares = {}
         for number, volume in (read_manifest(self.log.fs, self.log.directory) or {}).items():
             size, dead = view.head.end & OFFSET_MASK if number == active else volume.size, dead_bytes.get(number, 0)

@@ -169,15 +169,18 @@ class Log:
 
     def keep_reserve(self, view: LogView) -> None:
         """Sets space aside for compaction, if the drive has it."""
-        wanted = RESERVE_BYTES_MIN + min(
-            RESERVE_BYTES_MAX, sum(each.size for each in view.volumes.values()) + (view.head.end & OFFSET_MASK)
-        )
-        path = f"{self.directory}/{RESERVE}"
         with suppress(OSError):
-            reserved = os.stat(path).st_blocks * 512 if os.path.exists(path) else 0
+            wanted, reserved = self.reserve(view)
             if reserved < wanted // 2 and self.fs.free_space(self.directory)[0] >= wanted:
-                file = Descriptor(self.fs.open_append(path))
+                file = Descriptor(self.fs.open_append(f"{self.directory}/{RESERVE}"))
                 self.fs.preallocate(file.fd, wanted)
+
+    def reserve(self, view: LogView) -> tuple[int, int]:
+        """Returns the number of bytes that should be reserved, and the number that is."""
+        size = sum(each.size for each in view.volumes.values()) + (view.head.end & OFFSET_MASK)
+        path = f"{self.directory}/{RESERVE}"
+        reserved = os.stat(path).st_blocks * 512 if os.path.exists(path) else 0
+        return RESERVE_BYTES_MIN + min(RESERVE_BYTES_MAX, size), reserved
 
     def is_full(self) -> bool:
         return self.fs.free_space(self.directory)[0] < 4 * RESERVE_BYTES_MAX

@@ -408,3 +408,40 @@ def test_a_write_that_had_to_wait_can_be_committed_again(engine, clock):
         engine.withdraw(ADDRESS, ts(30.0))
         writer.commit(ts(20.0), {"etag": "e"})
     assert whole(engine) == b"new"
+
+
+# Batches
+
+
+def test_the_writes_of_a_batch_see_each_other(engine):
+    with engine.batch("sda", 0) as batch:
+        assert batch.stat(ADDRESS) == Absent(None)
+        batch.store(ADDRESS, b"new", crc32c(b"new"), ts(10.0), {"etag": "e"})
+        batch.post(ADDRESS, ts(20.0), {"x-object-meta-a": "1"}, None)
+        stored = batch.stat(ADDRESS)
+        assert (stored.size, stored.timestamp, stored.headers["x-object-meta-a"]) == (3, ts(20.0), "1")
+        batch.delete(ADDRESS, ts(30.0))
+        assert batch.stat(ADDRESS) == Absent(ts(30.0))
+    assert engine.open(ADDRESS) == Absent(ts(30.0))
+
+
+def test_a_refused_write_costs_the_rest_of_its_batch_nothing(engine):
+    large, others = b"x" * 100_000, [make_address("p"), make_address("q"), make_address("r")]
+    promise(engine, 30.0)
+    with engine.batch("sda", 0) as batch:
+        for other, body in zip(others, (b"small", large, b"small"), strict=True):
+            with pytest.raises(Promised):
+                batch.delete(ADDRESS, ts(20.0))
+            batch.store(other, body, crc32c(body), ts(10.0), {})
+        with pytest.raises(Conflict):
+            batch.delete(others[2], ts(5.0), order=WriteOrder.LAST)
+    assert [whole(engine, other) for other in others] == [b"small", large, b"small"]
+
+
+def test_a_batch_uses_a_promise_once(engine):
+    promise(engine, 30.0)
+    with engine.batch("sda", 0) as batch:
+        batch.delete(ADDRESS, ts(30.0), order=WriteOrder.PROMISED)
+        with pytest.raises(LostPromise):
+            batch.delete(ADDRESS, ts(30.0), order=WriteOrder.PROMISED)
+    assert engine.unresolved_promises(ADDRESS) == []

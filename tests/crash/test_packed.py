@@ -1,0 +1,156 @@
+"""The crash points of the packed engine. After any power cut, the index and a rebuilt one show the same objects."""
+
+import gc
+from dataclasses import replace
+
+import pytest
+
+from objstore.core.errors import DeviceUnavailable
+from objstore.runtime.checksum import crc32c
+from objstore.storage.engine import Absent
+from objstore.storage.packed.compaction import MERGE_AFTER_S
+from tests.crash import power_cuts
+from tests.crash.power_cuts import Operation, before_and_after, every_power_cut
+from tests.support.clock import SimClock
+from tests.support.objects import make_disk_engine, make_packed_engine, ts
+from tests.support.packed import LARGE, NOW, address, convert, is_stale, maintain, remove_index, shrink_limits, store
+
+NAMES = range(6)
+
+
+def engine_at(place, fs=None, **options):
+    return make_packed_engine(place, SimClock(NOW + 10), fs, **options)
+
+
+def later_engine_at(place, fs=None, after_s=10 * MERGE_AFTER_S, **options):
+    return make_packed_engine(place, SimClock(NOW + after_s), fs, **options)
+
+
+def objects(engine):
+    found = []
+    for name in NAMES:
+        stored = engine.open(address(name))
+        if isinstance(stored, Absent):
+            found.append(None)
+        else:
+            with stored:
+                found.append((stored.body.pread(100, 0), stored.size, stored.timestamp))
+    return found
+
+
+def stored(place):
+    """Returns the objects as a new process finds them, and checks that maintenance and a rebuild change none."""
+    engine = engine_at(place)
+    try:
+        found = objects(engine)
+    except DeviceUnavailable:
+        assert is_stale(place)  # A torn record that looks like damage makes a drive stale, but loses nothing.
+        found = objects(engine)
+    maintain(later_engine_at(place))
+    assert objects(engine) == found
+    remove_index(place)
+    rebuilt = engine_at(place)
+    maintain(rebuilt)
+    assert objects(rebuilt) == found
+    store(rebuilt, "still writable", b"")
+    return found
+
+
+def holding(*bodies, make=engine_at):
+    def prepare(place):
+        engine = make(place)
+        for name, body in enumerate(bodies):
+            store(engine, name, body)
+
+    return prepare
+
+
+def churned(place):
+    """Prepares a sealed volume with live, posted, overwritten and deleted objects."""
+    engine = engine_at(place)
+    for name in NAMES:
+        store(engine, name, b"%d" % name * 200)
+    engine.post(address(0), ts(NOW + 1), {"x-object-meta-a": "1"}, None)
+    engine.delete(address(2), ts(NOW + 1))
+    for name in (3, 4):
+        store(engine, name, b"new", NOW + 1)
+
+
+def changed(change, **options):
+    return lambda place, fs: change(engine_at(place, fs, **options))
+
+
+def put(body):
+    return changed(lambda engine: store(engine, 0, body, NOW + 1))
+
+
+def batch_of_three(engine):
+    with engine.batch("sda", 0) as batch:
+        batch.store(address(0), b"new", crc32c(b"new"), ts(NOW + 1), {})
+        batch.delete(address(1), ts(NOW + 1))
+        batch.store(address(2), b"first", crc32c(b"first"), ts(NOW + 1), {})
+
+
+def hand_off(engine):
+    bulk = engine.packed("sda", 0)
+    bulk.remove_confirmed("0", bulk.inventory("0"), None)
+
+
+def deleted(place):
+    holding(b"old")(place)
+    engine_at(place).delete(address(0), ts(NOW + 1))
+
+
+def without_index(place):
+    churned(place)
+    remove_index(place)
+
+
+def unpack(place, fs):
+    engine = later_engine_at(place, fs, is_packing=False)
+    convert(engine)
+    maintain(engine)
+
+
+def each_old_or_new(found, old, new, is_done):
+    return found == new or (not is_done and all(each in pair for each, *pair in zip(found, old, new, strict=True)))
+
+
+OPERATIONS = {
+    "first put": Operation(put(b"new"), stored, engine_at),
+    "overwrite": Operation(put(b"new"), stored, holding(b"old")),
+    "put into a new volume": Operation(put(b"new"), stored, holding(b"old" * 700)),
+    "put that fills the tail": Operation(put(b"new"), stored, holding(*[b"old"] * 6)),
+    "small over large": Operation(put(b"new"), stored, holding(LARGE)),
+    "large over small": Operation(put(LARGE), stored, holding(b"old")),
+    "delete of a file": Operation(changed(lambda e: e.delete(address(0), ts(NOW + 1))), stored, holding(LARGE)),
+    "post": Operation(changed(lambda e: e.post(address(0), ts(NOW + 1), {}, None)), stored, holding(b"old")),
+    "batch": Operation(changed(batch_of_three), stored, holding(b"old", b"old"), each_old_or_new),
+    "quarantine": Operation(changed(lambda e: e.quarantine(address(0))), stored, holding(b"old")),
+    "handoff removal": Operation(changed(hand_off), stored, holding(b"a", b"b"), each_old_or_new),
+    "reclaim": Operation(lambda place, fs: later_engine_at(place, fs, 1e6).hashes("sda", 0, "0"), stored, deleted),
+    "compaction": Operation(lambda place, fs: maintain(later_engine_at(place, fs)), stored, churned),
+    "rebuild": Operation(changed(maintain), stored, without_index),
+    "packing": Operation(changed(convert), stored, holding(b"a", b"b", make=make_disk_engine)),
+    "unpacking": Operation(unpack, stored, holding(b"a", b"b")),
+}
+
+
+@pytest.fixture
+def no_collection():
+    """Collecting an engine closes its index, which removes files while a power cut is being computed."""
+    gc.disable()
+    yield
+    gc.enable()
+
+
+@pytest.mark.long_except("overwrite", "batch")
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_a_power_cut_leaves_the_old_or_the_new_objects(tmp_path, monkeypatch, no_collection, name):
+    shrink_limits(monkeypatch)
+    monkeypatch.setattr(power_cuts, "EFFECTS_AT_MOST", 200)
+    prepare = OPERATIONS[name].prepare
+    operation = replace(OPERATIONS[name], prepare=lambda place: (prepare(place), gc.collect(0)))
+    old, new = before_and_after(operation, tmp_path)
+    for found in every_power_cut(operation, tmp_path):
+        assert operation.fits(found.state, old, new, found.is_done), f"after {found.after} effects"

@@ -1,0 +1,70 @@
+"""Builders and probes for tests of the packed engine. Every object is in partition "0"."""
+
+from __future__ import annotations
+
+from hashlib import md5
+from pathlib import Path
+
+import pytest
+
+from objstore.runtime.checksum import crc32c
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import Absent, Engine
+from objstore.storage.packed import compaction, log, recovery, tail
+from objstore.storage.packed.records import BODY_BYTES_MAX
+from tests.support.objects import make_address, ts
+
+NOW = 1_700_000_000.0
+LARGE = b"L" * (BODY_BYTES_MAX + 1)
+
+
+def shrink_limits(patch: pytest.MonkeyPatch, volume_bytes: int = 2000) -> None:
+    """Makes a few small objects enough for merges, new volumes, and compactions and rebuilds of several steps."""
+    patch.setattr(tail, "RECORDS_MAX", 7)
+    patch.setattr(log, "VOLUME_BYTES_MIN", volume_bytes)
+    patch.setattr(compaction, "ACTIVE_DEAD_BYTES_MIN", 500)
+    patch.setattr(compaction, "STEP_RECORDS", 4)
+    patch.setattr(recovery, "STEP_RECORDS", 40)
+
+
+def address(name: object) -> ObjectAddress:
+    return make_address(str(name), partition="0")
+
+
+def store(engine: Engine, name: object, body: bytes, at: float = NOW, **headers: str) -> None:
+    engine.store(address(name), body, crc32c(body), ts(at), {"etag": md5(body).hexdigest(), **headers})
+
+
+def body_of(engine: Engine, name: object) -> bytes | None:
+    stored = engine.open(address(name))
+    if isinstance(stored, Absent):
+        return None
+    with stored:
+        return stored.body.pread(stored.size, 0)
+
+
+def maintain(engine: Engine) -> None:
+    """Runs the engine's maintenance to its end."""
+    assert any(not engine.maintain("sda", 0) for _ in range(2000)), "the maintenance does not end"
+
+
+def convert(engine: Engine) -> int:
+    partition = engine.partition("sda", 0, "0")
+    return sum(iter(lambda: partition.convert(3), 0))
+
+
+def log_directory(root: Path) -> Path:
+    return root / "sda" / "objects" / "packed"
+
+
+def volumes(root: Path) -> list[Path]:
+    return sorted(log_directory(root).glob("*.v1"))
+
+
+def remove_index(root: Path) -> None:
+    for path in log_directory(root).glob("index-*"):
+        path.unlink()
+
+
+def is_stale(root: Path) -> bool:
+    return (root / "sda" / "votes" / "objects").exists()

@@ -1,0 +1,125 @@
+"""Writes share syncs, keep their own results, and are invisible until they are durable."""
+
+import errno
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from objstore.core.errors import InsufficientStorage, Promised
+from objstore.runtime.checksum import crc32c
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.packed.compaction import MERGE_AFTER_S
+from objstore.storage.promises import HELD_S
+from tests.support.objects import ts
+from tests.support.packed import LARGE, NOW, address, body_of, convert, shrink_limits, store
+from tests.support.recording_fs import RecordingFs
+
+
+def test_a_batch_costs_one_write_and_one_sync(start):
+    fs = RecordingFs()
+    engine = start(fs)
+    store(engine, "first", b"")
+    fs.events.clear()
+    with engine.batch("sda", 0) as batch:
+        for name in range(8):
+            batch.store(address(name), b"body", crc32c(b"body"), ts(NOW), {})
+    assert [event[0] for event in fs.events] == ["write", "sync"]
+
+
+def test_a_record_is_invisible_until_it_is_synced(engine, start):
+    class Watching(Fs):
+        def sync_data(self, fd):
+            seen.append(body_of(engine, "o"))
+
+    store(engine, "o", b"old")
+    seen = []
+    store(start(Watching()), "o", b"new", NOW + 1)
+    assert (seen, body_of(engine, "o")) == ([b"old"], b"new")
+
+
+@pytest.mark.parametrize("effect", ["write", "sync"])
+def test_a_batch_that_the_drive_fails_stores_nothing(engine, start, effect):
+    store(engine, "o", b"old")
+    failing = start(RecordingFs(fail={effect: OSError(errno.EIO, "Input/output error")}))
+    with pytest.raises(InsufficientStorage), failing.batch("sda", 0) as batch:
+        batch.delete(address("o"), ts(NOW + 1))
+    assert body_of(start(), "o") == body_of(failing, "o") == b"old"
+
+
+def test_a_failure_before_a_large_write_fails_the_whole_batch(engine, start):
+    store(engine, "o", b"old")
+    failing = start(RecordingFs(fail={"sync": OSError(errno.EIO, "Input/output error")}))
+    with pytest.raises(InsufficientStorage), failing.batch("sda", 0) as batch:
+        batch.delete(address("o"), ts(NOW + 1))
+        with pytest.raises(InsufficientStorage):
+            batch.store(address("large"), LARGE, crc32c(LARGE), ts(NOW), {})
+
+
+def test_a_promise_of_another_process_blocks_a_write(engine, start, clock):
+    other = start()
+    for each in (engine, other):
+        store(each, "first", b"")
+    clock.advance(HELD_S)
+    other.promise(address("o"), ts(NOW + 5), ts(0), ts(0))
+    with pytest.raises(Promised):
+        store(engine, "o", b"early")
+
+
+def test_waiting_writes_share_the_next_sync(start):
+    class Stalling(Fs):
+        def acquire(self, fd, path, timeout_s):
+            arrived.add(threading.get_ident())
+            super().acquire(fd, path, timeout_s)
+
+        def sync_data(self, fd):
+            syncs.append(fd)
+
+    arrived, syncs = set(), []
+    engine = start(Stalling())
+    store(engine, "first", b"")
+    syncs.clear()
+    with ThreadPoolExecutor(8) as pool, engine.batch("sda", 0) as batch:
+        batch.stat(address("first"))
+        writes = [pool.submit(store, engine, name, b"body") for name in range(8)]
+        deadline = time.monotonic() + 8
+        while len(arrived) < 9 and time.monotonic() < deadline:
+            time.sleep(0.001)
+    assert [write.result() for write in writes] == [None] * 8
+    assert (len(syncs), {body_of(engine, name) for name in range(8)}) == (1, {b"body"})
+
+
+@pytest.mark.long
+def test_readers_never_miss_an_acknowledged_write_during_compaction_and_conversion(start, clock, monkeypatch):
+    shrink_limits(monkeypatch)
+    acknowledged, is_done = dict.fromkeys(range(4), 0), threading.Event()
+    writing, reading = start(), start()
+
+    def write(name, versions):
+        for version in versions:
+            store(writing, name, b"%06d" % version + (LARGE if version % 5 == 4 else b""), NOW + version)
+            acknowledged[name] = version
+
+    def read():
+        while not is_done.is_set():
+            for name, version in list(acknowledged.items()):
+                assert int(body_of(reading, name)[:6]) >= version
+
+    def reorganize():
+        engines = start(), start(is_packing=False)
+        while not is_done.is_set():
+            clock.advance(MERGE_AFTER_S)
+            engines[0].maintain("sda", 0)
+            for engine in engines:
+                convert(engine)
+
+    for name in acknowledged:
+        write(name, [0])
+    with ThreadPoolExecutor(7) as pool:
+        background = [pool.submit(each) for each in (read, read, reorganize)]
+        try:
+            list(pool.map(write, range(4), [range(1, 400)] * 4))
+        finally:
+            is_done.set()
+        assert [each.result() for each in background] == [None] * 3

@@ -1,0 +1,165 @@
+"""An object may be packed, in files, or move between the two, and replicas agree whatever its form."""
+
+import shutil
+
+import pytest
+
+from objstore.core.errors import DeviceUnavailable
+from objstore.storage import inspection
+from objstore.storage.engine import Absent
+from objstore.storage.packed.local_reader import PackedReader
+from objstore.storage.packed.records import BODY_BYTES_MAX
+from tests.support.objects import directory_of, make_address, make_disk_engine, make_packed_engine, put, ts
+from tests.support.packed import LARGE, NOW, address, body_of, convert, log_directory, maintain, remove_index, store
+
+
+def files(root):
+    return sorted(path.name for path in root.glob("sda/objects/*/???/*/*"))
+
+
+def packed_count(root):
+    return inspection.packed_count(root / "sda" / "objects")
+
+
+def fill(engine):
+    store(engine, "small", b"small", **{"x-object-meta-a": "\x1f\xff\n"})
+    store(engine, "posted", b"posted")
+    engine.post(address("posted"), ts(NOW + 1), {"content-type": "a/b"}, ts(NOW + 1))
+    engine.post(address("posted"), ts(NOW + 2), {"x-object-meta-b": "2"}, None)
+    store(engine, "large", LARGE)
+    engine.post(address("large"), ts(NOW + 1), {"x-object-meta-c": "3"}, None)
+    engine.delete(address("deleted"), ts(NOW, 7))
+
+
+def contents(engine):
+    found = []
+    for name in ("small", "posted", "large", "deleted"):
+        replica = engine.partition("sda", 0, "0").open_replica(address(name).hash_hex)
+        found.append((replica.name, replica.times, replica.data, replica.meta, body_of(engine, name)))
+        replica.close()
+    return found, engine.hashes("sda", 0, "0")
+
+
+@pytest.mark.parametrize("size", [BODY_BYTES_MAX, BODY_BYTES_MAX + 1])
+@pytest.mark.parametrize("is_announced", [True, False])
+def test_the_size_of_an_upload_decides_its_form(engine, tmp_path, size, is_announced):
+    with engine.create(address("o"), size if is_announced else None) as writer:
+        writer.write(LARGE[:1000])
+        writer.write(LARGE[1000:size])
+        writer.commit(ts(NOW), {})
+    assert (body_of(engine, "o"), len(files(tmp_path))) == (LARGE[:size], size > BODY_BYTES_MAX)
+
+
+def test_a_new_version_removes_the_old_one_of_the_other_form(engine, tmp_path):
+    counts = []
+    for at, body in enumerate([b"small", LARGE, b"small again", LARGE, None]):
+        engine.delete(address("o"), ts(NOW + at)) if body is None else store(engine, "o", body, NOW + at)
+        counts.append((packed_count(tmp_path), len(files(tmp_path))))
+        assert body_of(engine, "o") == body
+    assert counts == [(1, 0), (0, 1), (1, 0), (0, 1), (1, 0)]
+
+
+@pytest.mark.parametrize(("power", "partition"), [(None, "0"), (0, "5")], ids=["no ring", "another partition"])
+def test_an_object_that_the_ring_does_not_place_becomes_a_file(start, tmp_path, power, partition):
+    engine = start(power=power)
+    put(engine, make_address(partition=partition))
+    assert (len(files(tmp_path)), engine.partitions("sda", 0)) == (1, [partition])
+
+
+def test_the_partition_power_can_grow_without_touching_the_log(engine, start):
+    for name in range(20):
+        store(engine, name, b"body")
+    grown = start(power=1)
+    halves = [sorted(grown.partition("sda", 0, half).scan()[0]) for half in "01"]
+    assert halves[0] + halves[1] == sorted(address(name).hash_hex for name in range(20))
+    assert halves[0][-1] < "8" <= halves[1][0] and sorted(grown.partitions("sda", 0)) == ["0", "1"]
+
+
+@pytest.mark.parametrize("file_at", [NOW - 1, NOW + 1], ids=["older", "newer"])
+def test_a_file_that_rsync_brings_competes_with_the_record(engine, tmp_path, clock, file_at):
+    peer = make_disk_engine(tmp_path / "peer", clock)
+    store(peer, "o", b"file", file_at)
+    engine.delete(address("o"), ts(NOW))
+    shutil.copytree(directory_of(tmp_path / "peer", address("o")), directory_of(tmp_path, address("o")))
+    peer.delete(address("o"), ts(NOW))
+    assert body_of(engine, "o") == body_of(peer, "o")
+    assert engine.hashes("sda", 0, "0") == peer.hashes("sda", 0, "0")
+    assert packed_count(tmp_path) + len(files(tmp_path)) == 1
+
+
+def test_a_drive_is_converted_to_the_packed_form_and_back(start, tmp_path, clock):
+    plain = make_disk_engine(tmp_path, clock)
+    fill(plain)
+    before, names = contents(plain), files(tmp_path)
+    packing = start()
+    assert contents(packing) == before
+    assert (convert(packing), convert(packing), len(files(tmp_path))) == (3, 0, 2)
+    assert contents(packing) == before
+    with pytest.raises(DeviceUnavailable, match="egg:objstore#packed"):
+        plain.open(address("small"))
+    unpacking = start(is_packing=False)
+    assert (convert(unpacking), packed_count(tmp_path), files(tmp_path)) == (3, 0, names)
+    maintain(unpacking)
+    assert not log_directory(tmp_path).exists()
+    assert contents(plain) == before
+
+
+def test_a_corrupt_file_is_not_packed(start, tmp_path, clock):
+    store(make_disk_engine(tmp_path, clock), "o", b"good")
+    next(directory_of(tmp_path, address("o")).iterdir()).write_bytes(b"evil")
+    assert (convert(start()), packed_count(tmp_path)) == (0, 0)
+
+
+def test_the_log_stays_while_it_has_a_record(engine, start, tmp_path):
+    store(engine, "o", b"body")
+    maintain(start(is_packing=False))
+    assert body_of(start(), "o") == b"body"
+
+
+def test_digests_depend_on_the_objects_but_not_on_their_history(engine, start, tmp_path, clock):
+    other = make_packed_engine(tmp_path / "other", clock)
+    store(other, "small", b"older", NOW - 1)
+    for each in (engine, other):
+        fill(each)
+    remove_index(tmp_path)
+    digest = start().packed("sda", 0).digest("0")
+    assert digest == other.packed("sda", 0).digest("0")
+    other.post(address("small"), ts(NOW + 5), {}, None)
+    assert digest != other.packed("sda", 0).digest("0")
+
+
+def test_another_process_reads_both_forms_without_a_lock(engine, tmp_path):
+    reader = PackedReader(str(tmp_path / "sda"), 0)
+    assert reader.open(address("small")) == Absent()
+    fill(engine)
+    with engine.batch("sda", 0) as batch:
+        batch.delete(address("small"), ts(NOW + 9))
+        for name in ("small", "posted", "large"):
+            with reader.open(address(name)) as stored:
+                assert stored.body.pread(stored.size, 0) == body_of(engine, name)
+    assert reader.open(address("small")) == Absent(ts(NOW + 9))
+
+
+def test_another_process_does_not_trust_a_head_that_a_power_failure_has_set_back(engine, start, tmp_path):
+    store(engine, "o", b"first")
+    head = log_directory(tmp_path) / "head"
+    before = head.read_bytes()
+    store(engine, "o", b"second", NOW + 1)
+    head.write_bytes(before)
+    reader = PackedReader(str(tmp_path / "sda"), 0)
+    with pytest.raises(BlockingIOError):
+        reader.live(address("o"))
+    assert body_of(start(), "o") == b"second"
+    assert reader.live(address("o")).timestamp == ts(NOW + 1)
+
+
+def test_the_inspector_sees_packed_objects(engine, tmp_path):
+    store(engine, "o", b"body")
+    engine.post(address("o"), ts(NOW + 1), {"x-object-meta-a": "1"}, None)
+    drive, hash_hex = tmp_path / "sda", address("o").hash_hex
+    assert inspection.partitions(drive / "objects") == ["0"]
+    assert inspection.estimated_bytes(drive / "objects", 10, 100) > 0
+    assert [each[1:] for each in inspection.sample_names(drive, 1)] == [("/AUTH_v/c/o", hash_hex)]
+    assert [timestamp for _, timestamp in inspection.sample_timestamps(drive, 5)] == [ts(NOW), ts(NOW + 1)]
+    data, posted = inspection.packed_records(drive, 0, hash_hex)
+    assert (list(data.content.body()), posted.content.headers["x-object-meta-a"]) == ([b"body"], "1")
