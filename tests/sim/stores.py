@@ -14,7 +14,12 @@ from typing import NamedTuple
 
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import Timestamp
+from objstore.ring.formats.ring_file import load
+from objstore.runtime.clock import SystemClock
+from objstore.storage.drive import DriveDirectories
 from objstore.storage.memory.drive import memory_drive
+from objstore.storage.packed.log import Log
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of
 from objstore.storage.resolve import DATA, data_name
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
@@ -68,6 +73,47 @@ class FileStore:
         SimFs.shadow.power_cut(str(drive), ByChance(HOST.random))
 
 
+class PackedStore(FileStore):
+    """The objects of the packed engine. Its large objects are files."""
+
+    diskfile_module = "egg:objstore#packed"
+
+    def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
+        names = {(each.partition, each.hash_hex): each.names for each in super().replicas(drive, policy_index)}
+        log = _log_of(drive, policy_index)
+        if (view := log.view()) is not None:
+            for key, row in view.partition_rows(0, 0).items():
+                place = str(int.from_bytes(key[:4]) >> 32 - log.power()), key.hex()
+                names[place] = sorted({*names.get(place, ()), *names_of(row)})
+        return iter([StoredReplica(*place, found) for place, found in sorted(names.items())])
+
+    def lose(self, drive: Path, timestamp: Timestamp) -> None:
+        super().lose(drive, timestamp)
+        with _log_of(drive, 0).begin() as transaction:
+            for key, row in transaction.view.partition_rows(0, 0).items():
+                if data_name(timestamp) in names_of(row):
+                    transaction.keep(key, [name for name in names_of(row) if name != data_name(timestamp)])
+
+    def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
+        view = _log_of(drive, 0).view()
+        rows = {} if view is None else view.partition_rows(0, 0)
+        found = [(key, entry) for key in sorted(rows) for entry in entries_of(rows[key]).values() if entry.body_size]
+        if view is None or not found:
+            return super().corrupt(drive, chance)
+        key, entry = chance.choice(found)
+        offset = (entry.position & OFFSET_MASK) + entry.size - 1 - chance.randrange(entry.body_size)
+        with open(f"{view.directory}/{view.volumes[entry.position >> OFFSET_BITS].name}", "r+b") as file:
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 0x40]), offset)
+            SimFs.shadow.file_synced(file.fileno())
+        return key.hex(), entry.name
+
+
+def _log_of(drive: Path, policy_index: int) -> Log:
+    ring = drive.parents[1] / "etc" / f"{policy_directory('object', policy_index)}.ring.gz"
+    power = load(ring).part_power
+    return Log(SimFs(), SystemClock(), DriveDirectories(str(drive)), policy_index, lambda: power)
+
+
 class MemoryStore:
     """The objects of the memory engine. They outlive simulated processes, like a drive that syncs every write."""
 
@@ -109,7 +155,7 @@ class MemoryStore:
 
 
 Store = FileStore | MemoryStore
-STORES: dict[str, Store] = {"files": FileStore(), "memory": MemoryStore()}
+STORES: dict[str, Store] = {"files": FileStore(), "packed": PackedStore(), "memory": MemoryStore()}
 
 
 def _corrupted(data: bytes) -> bytes:
