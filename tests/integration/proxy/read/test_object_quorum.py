@@ -226,7 +226,7 @@ def test_servers_that_do_not_say_how_new_they_are_are_asked_by_head(nodes, proxy
 
 def test_reads_share_a_connection_to_each_server(nodes, proxy, primaries):
     proxy.put(PATH, body=b"a")
-    wait_until(lambda: several(proxy) and len(proxy.app._services.caller.pool._times._lines) == len(primaries))
+    wait_until(lambda: several(proxy) and len(proxy.app._services.caller.pool._times._lines._open) == len(primaries))
     before = len(nodes.asked("object", "TIMES"))
     proxy.put(PATH, body=b"b")
     assert several(proxy) == {(200, b"b")}
