@@ -1526,7 +1526,7 @@ NAMES: dict[str, dict[str, str]] = {
         "metadata_verdict": "metadata_problem",
     },
     "objstore.storage.memory.engine": {
-        "MemoryBody": "objstore.storage.body:BytesBody",
+        "MemoryBody": "objstore.storage.body:BodyInMemory",
         "MemoryMark": "objstore.compatibility.retired:MemoryIntentMarker",
     },
     "objstore.storage.outbox.intent_markers": {

@@ -31,7 +31,7 @@ class StoredBody(Protocol):
     def close(self) -> None: ...
 
 
-class BytesBody:
+class BodyInMemory:
     """A body that is in memory."""
 
     __slots__ = ("_content",)

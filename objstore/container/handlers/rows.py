@@ -20,10 +20,10 @@ from objstore.db.container.broker import ContainerBroker
 from objstore.db.merge import ObjectRow
 from objstore.db.pending.records import object_row
 from objstore.db.replication.wire_rows import object_row_of
-from objstore.http.server.write_channel import Record
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.runtime.concurrency.time_slice import yielding_json_loads, yielding_map
 from objstore.wire import container_update
 from objstore.wire.container_update import Redirect
@@ -53,7 +53,7 @@ def update(service: ContainerService, request: Request) -> Response:
     return plain(HTTPStatus.ACCEPTED)
 
 
-def commit_records(service: ContainerService, lane: str, records: list[Record]) -> None:
+def commit_records(service: ContainerService, lane: str, records: list[ReceivedRecord]) -> None:
     """Stores the rows of a write batch (wire/write_records.py) with one sync.
 
     It declines a malformed row, and all rows if they cannot be stored. An object server then sends them by HTTP.

@@ -21,12 +21,12 @@ from objstore.http.server.input import RequestInput
 from objstore.http.server.limits import ServerLimits
 from objstore.http.server.minimum_rate import MinimumRateBody
 from objstore.http.server.sink import ClientSink
-from objstore.http.server.write_channel import ServedChannel
 from objstore.http.server.yielding import YieldingBody
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.transport.stream import PlainStream, RequestStream, Stream
 from objstore.http.wsgi.environ import FINISH, RAW_TARGET, Environ, WSGIApp
+from objstore.http.wsgi.write_channel import ServedChannel
 from objstore.runtime import green
 from objstore.runtime.green import TimedOut, monotonic
 from objstore.wire.write_batches import BadFrame

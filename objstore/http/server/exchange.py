@@ -19,9 +19,9 @@ from objstore.http.protocol.head import FIELD_NAME, RequestHead, encode_lines, h
 from objstore.http.protocol.lines import LineResponder
 from objstore.http.server.input import CONTINUE, RequestInput
 from objstore.http.server.sink import ClientSink
-from objstore.http.server.write_channel import Lanes
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Recorder, WSGIApp, outcome_of
+from objstore.http.wsgi.write_channel import Lanes
 from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.runtime.green import monotonic
 

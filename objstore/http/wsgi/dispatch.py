@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 
 from objstore import __version__
-from objstore.http.server.write_channel import Commit, Lanes
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
+from objstore.http.wsgi.write_channel import Commit, Lanes
 from objstore.wire import write_batches
 from objstore.wire.consistency.times import CONSISTENCY, STRONG, TIMES
 from objstore.wire.object_lock import ENFORCES_LOCKS

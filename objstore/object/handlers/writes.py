@@ -8,9 +8,9 @@ caller then sends the HTTP request, so conflicts, late writes and errors have on
 from __future__ import annotations
 
 from objstore.core.errors import DomainError
-from objstore.http.server.write_channel import Record
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
+from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.context import ObjectContext
 from objstore.object.updates.held_rows import HeldRow, HeldRows
 from objstore.runtime.checksum import crc32c
@@ -22,7 +22,7 @@ from objstore.wire.object_lock import is_unchecked
 from objstore.wire.write_batches import DECLINED
 from objstore.wire.write_records import ObjectRecord
 
-_Write = tuple[Record, ObjectRecord, ObjectAddress]
+_Write = tuple[ReceivedRecord, ObjectRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
 
 
@@ -31,7 +31,7 @@ class RecordCommits:
         self._context = context
         self._held = held
 
-    def commit(self, lane: str, records: list[Record]) -> None:
+    def commit(self, lane: str, records: list[ReceivedRecord]) -> None:
         """Commits the records of one drive and policy, and sets their results."""
         context = self._context
         device, _, policy = lane.partition("/")
@@ -63,7 +63,7 @@ class RecordCommits:
                 rows.append(HeldRow(record, parsed, len(record.body)))
         self._held.hold(change, device, policy_index, rows)
 
-    def _parse(self, device: str, policy_index: int, record: Record) -> _Write | None:
+    def _parse(self, device: str, policy_index: int, record: ReceivedRecord) -> _Write | None:
         """Returns None for a record that is malformed, or whose body was damaged in transit."""
         try:
             parsed = ObjectRecord.parse(device, record.fields)

@@ -10,7 +10,7 @@ import logging
 from typing import NamedTuple
 
 from objstore.core.errors import DomainError
-from objstore.http.server.write_channel import Record
+from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.intent_markers import OpenChange
 from objstore.runtime import green
@@ -22,7 +22,7 @@ CHECK_S = 0.5
 
 
 class HeldRow(NamedTuple):
-    record: Record
+    record: ReceivedRecord
     parsed: ObjectRecord
     size: int
 

@@ -12,24 +12,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from objstore.consistency.write_quorum import is_done
-from objstore.core.http.headers import title
-from objstore.http.client.api import PeerTimedOut
-from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
+from objstore.peers.exchange import BackendRequest
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import WriteReply
+from objstore.proxy.write.row_repeat import repeat_for_row
 from objstore.proxy.write.update_targets import Headers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.update_targets import (
-    AGAIN,
     CONTAINER,
     LISTED,
     UpdateTarget,
     acknowledged_targets,
     decode,
-    encode,
-    targets_of,
 )
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
@@ -101,33 +96,6 @@ def resend_row(
     return False
 
 
-def repeat_for_row(
-    services: Services,
-    place: RingLocation,
-    node: ReplicaLocation,
-    request: BackendRequest,
-    etag: str,
-    rows: RingLocation,
-    members: Sequence[ReplicaLocation],
-    use_replication: bool,
-) -> list[ReplicaLocation] | None:
-    """Repeats a write to one object server, so that it sends the row to these members of the container.
-
-    Returns the members that have stored the row; the server keeps it for the others. Returns None if the server did not
-    respond or has not applied the write. The other arguments are those of resend_row().
-    """
-    targets = targets_of(members, rows.partition, use_replication=use_replication)
-    own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
-    again = request._replace(headers=[*request.headers, (title(AGAIN), "yes"), *own])
-    exchange = services.caller.start(node, again, use_replication=use_replication)
-    if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + place.settings.node_timeout):
-        exchange.fail(PeerTimedOut(f"no response to {request.method}"))
-    taken = _targets_reached(services, exchange, targets)
-    if taken is None:
-        return None
-    return [member for member, target in zip(members, targets, strict=True) if target in taken]
-
-
 def is_on_majority(services: Services, rows: RingLocation, with_row: Collection[ReplicaLocation]) -> bool:
     """Returns whether these members are all replicas of the database, or a quorum of those that count."""
     return len(with_row) >= len(rows.members) or services.is_row_quorum(rows, with_row)
@@ -142,23 +110,3 @@ def is_majority(services: Services, rows: RingLocation, taken: Collection[Update
         if (node.address, node.name) in places or (node.replication_address, node.name) in places
     ]
     return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
-
-
-def _targets_reached(
-    services: Services, exchange: BackendExchange, targets: Sequence[UpdateTarget]
-) -> Collection[UpdateTarget] | None:
-    """Returns the targets that have the row, or None if the server did not respond or has not applied the write.
-
-    If the server has a newer version, the row is that of the newer version.
-    """
-    head = exchange.head
-    if head is None:
-        assert exchange.failure is not None
-        services.faults.failed(exchange.node, exchange.failure)
-        return None
-    exchange.discard()
-    if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-        services.faults.refused(exchange.node, head.status)
-        return None
-    is_known = is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
-    return acknowledged_targets(targets, head.headers) if is_known else None

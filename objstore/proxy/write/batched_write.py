@@ -20,10 +20,10 @@ from objstore.consistency.write_quorum import is_done
 from objstore.http.client.write_channels import RecordCall, WriteChannel, wait_for_results
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.row_quorum import repeat_for_row
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.row_repeat import repeat_for_row
 from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from objstore.storage import metadata_merge
 from objstore.storage.address import ObjectAddress
-from objstore.storage.body import BytesBody
+from objstore.storage.body import BodyInMemory
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
 from objstore.storage.replicas import DamagedObject, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, ObjectFile, resolve
@@ -49,7 +49,7 @@ class MemoryObject:
             content_type, typed_at = posted if posted else (None, typed_at)
             headers = metadata_merge.merged(data.headers, self.files[live.meta.name].headers, content_type, written_at)
         timestamp = live.meta.timestamp if live.meta else written_at
-        body = BytesBody(data.content)
+        body = BodyInMemory(data.content)
         return StoredObject(address, timestamp, written_at, typed_at, len(data.content), headers, body)
 
     def open_replica(self) -> OpenReplica | None:
@@ -65,7 +65,7 @@ class MemoryObject:
         if meta is not None and live.content_type_meta is not None:
             typed = self.files[live.content_type_meta.name].headers
             meta |= {key: typed[key] for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP) if key in typed}
-        return OpenReplica(self.name, times, dict(data.headers), meta, BytesBody(data.content), len(data.content))
+        return OpenReplica(self.name, times, dict(data.headers), meta, BodyInMemory(data.content), len(data.content))
 
     def _checked(self, file: ObjectFile) -> MemoryFile:
         data = self.files[file.name]

@@ -23,7 +23,7 @@ from urllib.parse import quote
 from zlib import crc32
 
 from objstore.storage.packed.rows import fingerprint
-from objstore.storage.packed.tail import Tail
+from objstore.storage.packed.tail import LogTail
 
 PREFIX = "index-"
 _SCHEMA = """
@@ -169,7 +169,7 @@ class Index:
 
     # Writing
 
-    def merge(self, tail: Tail, power: int, changed: Mapping[int, int]) -> None:
+    def merge(self, tail: LogTail, power: int, changed: Mapping[int, int]) -> None:
         """Moves the checkpoint to the end of a tail. `changed` is the position of each partition's last change."""
         rows = sorted(tail.rows.items())
         with self._transaction("IMMEDIATE"):

@@ -14,7 +14,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
 from objstore.storage import metadata_merge
 from objstore.storage.address import ObjectAddress
-from objstore.storage.body import BytesBody, StoredBody
+from objstore.storage.body import BodyInMemory, StoredBody
 from objstore.storage.engine import (
     CONTENT_LENGTH,
     CONTENT_TYPE,
@@ -135,7 +135,7 @@ class ObjectParts(NamedTuple):
         if record is not None:
             path, headers, content, crc = record
             headers[CONTENT_LENGTH], headers[CRC_HEADER] = str(len(content)), f"{crc:08x}"
-            return path, headers, BytesBody(content), len(content)
+            return path, headers, BodyInMemory(content), len(content)
         fd = self.fs.open_read(f"{self.directory}/{name}")
         try:
             size, found = os.fstat(fd).st_size, read_metadata(self.fs, self.directory, name, fd)

@@ -29,7 +29,7 @@ from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head
 from objstore.storage.packed.index import Index, IndexDamaged, index_path
 from objstore.storage.packed.records import FILLER, HEADER_BYTES, KEEP, filler, is_complete
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
-from objstore.storage.packed.tail import Tail
+from objstore.storage.packed.tail import LogTail
 from objstore.storage.packed.volumes import (
     GAP,
     MANIFEST,
@@ -188,7 +188,7 @@ class Recovery:
     def _rebuild_step(self, head: Head, volumes: dict[int, Volume]) -> Head:
         if head.checkpoint == head.end:
             return head._replace(is_rebuilding=False)
-        index, tail = Index.open(index_path(self._directory, head.epoch), is_writer=True), Tail(head.checkpoint)
+        index, tail = Index.open(index_path(self._directory, head.epoch), is_writer=True), LogTail(head.checkpoint)
         for volume in volumes.values():
             if volume.number >= tail.end >> OFFSET_BITS:
                 tail.end = max(tail.end, volume.number << OFFSET_BITS)
@@ -199,7 +199,7 @@ class Recovery:
         index.shrink_journal()
         return head._replace(checkpoint=tail.end, is_rebuilding=tail.end < head.end)
 
-    def _surviving(self, volume: Volume, tail: Tail) -> Iterator[Scanned]:
+    def _surviving(self, volume: Volume, tail: LogTail) -> Iterator[Scanned]:
         """Yields the next records of a step. Erased records and gaps become fillers."""
         file = Descriptor(self.fs.open_read(f"{self._directory}/{volume.name}"))
         for record in scan(file.fd, volume.salt, tail.end & OFFSET_MASK, volume.size):

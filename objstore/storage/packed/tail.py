@@ -16,7 +16,7 @@ BYTES_MAX = 64 << 20
 that it needs to start. Higher ones would make merges cheaper, because more rows would share a page of the index."""
 
 
-class Tail:
+class LogTail:
     """The changes between two positions of a log.
 
     rows: The current row of each changed object, by key. It takes precedence over the index.

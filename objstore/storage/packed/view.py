@@ -15,7 +15,7 @@ from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head
 from objstore.storage.packed.index import Index, index_path, key_range
 from objstore.storage.packed.records import Record, decode
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, fingerprint
-from objstore.storage.packed.tail import Tail
+from objstore.storage.packed.tail import LogTail
 from objstore.storage.packed.volumes import Descriptor, Scanned, Volume, read_manifest, scan
 from objstore.storage.replicas import DamagedObject
 
@@ -43,7 +43,7 @@ class LogView:
         self.head_file = head_file
         self.head = head
         self.index = index
-        self.tail = Tail(head.checkpoint)
+        self.tail = LogTail(head.checkpoint)
         self.volumes: dict[int, Volume] = {}
         status = os.fstat(head_file.fd)
         self.identity = status.st_dev, status.st_ino
@@ -201,7 +201,7 @@ class LogView:
             if is_merged or head.end >> OFFSET_BITS not in self.volumes:
                 self.volumes, self._open = read_manifest(self._fs, self.directory) or {}, {}
             # Other threads keep using the old tail until the new one is complete.
-            tail = Tail(head.checkpoint) if is_merged else self.tail
+            tail = LogTail(head.checkpoint) if is_merged else self.tail
             dead_bytes = tail.dead_bytes.total()
             is_intact = self._replay(tail, head.end)
             # Compaction covers records with a filler, but only after the checkpoint has passed them.
@@ -223,7 +223,7 @@ class LogView:
             raise Outdated
         return encoded, head
 
-    def _replay(self, tail: Tail, end: int) -> bool:
+    def _replay(self, tail: LogTail, end: int) -> bool:
         """Extends a tail to a position. Returns False if the log is damaged before it."""
         while tail.end < end:
             number, offset = tail.end >> OFFSET_BITS, tail.end & OFFSET_MASK

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from objstore.http.server.write_channel import Lanes
+from objstore.http.wsgi.write_channel import Lanes
 from objstore.object.handlers.writes import RecordCommits
 from objstore.object.updates import held_rows
 from objstore.proxy.write import batched_write

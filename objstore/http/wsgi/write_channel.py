@@ -21,7 +21,7 @@ QUEUED_MAX = 1024
 _NO_HEADERS: Mapping[str, str] = {}
 
 
-class Record:
+class ReceivedRecord:
     """One received record. The function that commits it sets `method`, `status` and `headers`.
 
     is_held: Whether the server awaits the caller's confirmation. Whoever sets it must call release() in the end.
@@ -48,7 +48,7 @@ class Record:
         self.channel.unconfirmed.discard(self.id)
 
 
-Commit = Callable[[str, list[Record]], None]
+Commit = Callable[[str, list[ReceivedRecord]], None]
 """Takes a lane and its records, and returns when those that it has not declined are durable."""
 
 
@@ -58,12 +58,12 @@ class Lanes:
     def __init__(self, commit: Commit, logger: logging.Logger) -> None:
         self._commit = commit
         self._logger = logger
-        self._queues: dict[str, list[Record]] = {}
+        self._queues: dict[str, list[ReceivedRecord]] = {}
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(())
 
-    def submit(self, lane: str, records: list[Record]) -> None:
+    def submit(self, lane: str, records: list[ReceivedRecord]) -> None:
         queue = self._queues.get(lane)
         if queue is None:
             self._queues[lane] = records
@@ -88,8 +88,8 @@ class Lanes:
             del self._queues[lane]
 
 
-def _respond(records: list[Record]) -> None:
-    by_channel: dict[ServedChannel, list[Record]] = {}
+def _respond(records: list[ReceivedRecord]) -> None:
+    by_channel: dict[ServedChannel, list[ReceivedRecord]] = {}
     for record in records:
         by_channel.setdefault(record.channel, []).append(record)
     for channel, own in by_channel.items():
@@ -123,7 +123,7 @@ class ServedChannel:
                     self.unconfirmed.update([record.id for record in records])
                     self._lanes.submit(lane, records)
 
-    def _parse(self, head: Any, bodies: bytes) -> list[tuple[str, list[Record]]]:
+    def _parse(self, head: Any, bodies: bytes) -> list[tuple[str, list[ReceivedRecord]]]:
         found, end, now_s = [], 0, green.monotonic()
         try:
             confirmed, lanes = head
@@ -134,7 +134,7 @@ class ServedChannel:
                     start, end = end, end + size
                     if size < 0 or type(record_id) is not int or type(lane) is not str:
                         raise ValueError
-                    records.append(Record(self, record_id, fields, bodies[start:end], now_s))
+                    records.append(ReceivedRecord(self, record_id, fields, bodies[start:end], now_s))
                 found.append((lane, records))
         except (TypeError, ValueError):
             raise BadFrame("the head of a frame does not have the form of a batch") from None
@@ -142,7 +142,7 @@ class ServedChannel:
             raise BadFrame(f"a frame has {len(bodies)} bytes of bodies, but its records have {end}")
         return found
 
-    def respond(self, records: list[Record]) -> None:
+    def respond(self, records: list[ReceivedRecord]) -> None:
         if not self.is_closed:
             self._sender.send(response_frame([(record.id, record.status, record.headers) for record in records]))
         note, now_s = self._note, green.monotonic()
