@@ -24,6 +24,7 @@ _DIGITS_AT_MOST = 18
 _PATH_CHARACTERS_MAX = 4096
 _ENTRIES_PER_SEGMENT = 10
 """A manifest may have this many entries, inline data included, for each segment that it may have."""
+_DIGITS_MAX = 500
 _VALUES_PER_ENTRY = 10
 """An entry is an object with up to four keys and four values."""
 
@@ -67,7 +68,7 @@ def parse(body: bytes, own_name: str, most: int) -> list[RequestedSegment]:
         text = body.decode(json.detect_encoding(body), "surrogatepass")
         if _has_more_values(text, most * _ENTRIES_PER_SEGMENT * _VALUES_PER_ENTRY):
             raise NotAManifest(f"Manifest has more JSON values than {most} segments can have.")
-        entries = json.loads(text)
+        entries = json.loads(text, parse_int=_short_int)
     except (ValueError, RecursionError) as error:
         raise NotAManifest(f"Manifest must be valid JSON: {error}.") from None
     if not isinstance(entries, list):
@@ -91,6 +92,13 @@ def parse(body: bytes, own_name: str, most: int) -> list[RequestedSegment]:
     if problems:
         raise BadEntries(problems)
     return segments
+
+
+def _short_int(text: str) -> int:
+    """Converts a JSON integer. Raises ValueError for a long one, because the conversion takes quadratic time."""
+    if len(text) > _DIGITS_MAX:
+        raise ValueError(f"a number has more than {_DIGITS_MAX} digits")
+    return int(text)
 
 
 def _has_more_values(text: str, most: int) -> bool:
