@@ -16,7 +16,16 @@ from objstore.config.server import networks
 from objstore.config.settings import Settings, boolean, choice, names, number, setting, text
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
-from objstore.core.policy import FILE_ENGINE, LEGACY_INDEX, LEGACY_NAME, MEMORY_ENGINE, Policies, Policy
+from objstore.core.policy import (
+    FILE_ENGINE,
+    LEGACY_INDEX,
+    LEGACY_NAME,
+    MEMORY_ENGINE,
+    PACKED_ENGINE,
+    UNPACKING_ENGINE,
+    Policies,
+    Policy,
+)
 from objstore.core.traffic import HostNetwork, TrafficMode
 
 FILE_NAME = "swift.conf"
@@ -31,6 +40,8 @@ _ENGINES = {
     "": FILE_ENGINE,
     "egg:swift#replication.fs": FILE_ENGINE,
     "egg:objstore#replication.fs": FILE_ENGINE,
+    "egg:objstore#packed": PACKED_ENGINE,
+    "egg:objstore#unpacking": UNPACKING_ENGINE,
     # This engine loses every object when its process ends, so no message or sample offers it to operators.
     "egg:objstore#testing.memory": MEMORY_ENGINE,
 }
@@ -96,7 +107,12 @@ class PolicySettings(Settings):
     deprecated: bool = setting(
         "no", boolean, "Refuse new containers with this policy. Existing ones stay readable and writable."
     )
-    diskfile_module: str = setting("", text, "The storage engine: empty or egg:swift#replication.fs.", advanced=True)
+    diskfile_module: str = setting(
+        "",
+        text,
+        "The storage engine: empty for Swift's layout, or the experimental egg:objstore#packed.",
+        advanced=True,
+    )
 
 
 @dataclass(frozen=True)
@@ -229,5 +245,11 @@ def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str,
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
             invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))
     if settings.diskfile_module not in _ENGINES:
-        invalid.append(("diskfile_module", settings.diskfile_module, "nothing, or egg:swift#replication.fs"))
+        invalid.append(
+            (
+                "diskfile_module",
+                settings.diskfile_module,
+                "nothing, or egg:swift#replication.fs, or egg:objstore#packed",
+            )
+        )
     return invalid

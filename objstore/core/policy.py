@@ -12,8 +12,8 @@ from functools import lru_cache
 
 LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
-FILE_ENGINE, MEMORY_ENGINE = "files", "memory"
-"""The names of the storage engines (storage/engines.py)."""
+FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"
+"""The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +32,11 @@ class Policy:
     @property
     def names(self) -> tuple[str, ...]:
         return (self.name, *self.aliases)
+
+    @property
+    def has_packed_objects(self) -> bool:
+        """Whether the policy's drives may hold packed objects."""
+        return self.engine in (PACKED_ENGINE, UNPACKING_ENGINE)
 
     def directory(self, base: str) -> str:
         """Returns the name of this policy's directory: "objects" gives objects, objects-1, and so on."""

@@ -12,7 +12,7 @@ from objstore.config.settings import reads
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.policy import policy_directory
 from objstore.http.client.api import ConnectionPool
-from objstore.http.wsgi.dispatch import BackendApp, Handler
+from objstore.http.wsgi.dispatch import BackendApp, Handler, write_channel_handler
 from objstore.http.wsgi.drive_probe import DriveProbeHandler
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
@@ -29,16 +29,19 @@ from objstore.object.handlers.replicate import ReplicateHandler
 from objstore.object.handlers.ssync import SsyncHandler
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.times import RepairPushHandler, TimesHandler
+from objstore.object.handlers.writes import RecordCommits
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
 from objstore.object.updates.container_updates import ContainerUpdates, UpdateDelivery
 from objstore.object.updates.delivery import HttpPeers, RowDelivery
+from objstore.object.updates.held_rows import HeldRows
 from objstore.object.updates.intent_markers import OpenChanges
 from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.replication.objects.ssync_sender import SsyncSender
+from objstore.ring.part_powers import part_powers
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
@@ -55,6 +58,7 @@ from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.probe import METHOD as PROBE
+from objstore.wire.write_batches import METHOD as WRITES
 
 
 @reads(ObjectServerSettings)
@@ -108,6 +112,7 @@ def build(
     read = ReadHandler(context)
     late, aborted = LateWrites(context), AbortedWrites(context)
     slots = ReplicationSlots(devices, GreenFs())
+    held = HeldRows(context.updates, context.logger)
     app = BackendApp(
         "object",
         {"GET": read, "HEAD": read, **late.wrap_proxied(_writes(context))},
@@ -127,13 +132,14 @@ def build(
             BATCH: BatchHandler(lambda request: app.respond(request)),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
+            WRITES: write_channel_handler(RecordCommits(context, held).commit, context.logger),
             PROMISE: PromiseHandler(context, aborted),
             SPREAD: RepairPushHandler(context, _sender(settings, settings.container_update_timeout), aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
     )
-    for resource in (devices, threads, replication.threads, context.changes):
+    for resource in (devices, threads, replication.threads, context.changes, held):
         app.resources.callback(resource.close)
     return app
 
@@ -172,5 +178,12 @@ def engine_context(settings: ObjectServerSettings, cluster: Cluster, clock: Cloc
         preallocate=not settings.disable_fallocate,
     )
     return EngineContext(
-        devices, cluster.secrets, clock, GreenFs(), settings.reclaim_age, settings.fallocate_reserve, writes
+        devices,
+        cluster.secrets,
+        clock,
+        GreenFs(),
+        settings.reclaim_age,
+        settings.fallocate_reserve,
+        writes,
+        part_powers(cluster.swift_dir, cluster.policies),
     )

@@ -12,24 +12,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from objstore.consistency.write_quorum import is_done
-from objstore.core.http.headers import title
-from objstore.http.client.api import PeerTimedOut
-from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
+from objstore.peers.exchange import BackendRequest
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.replicated_write import WriteReply
+from objstore.proxy.write.row_repeat import repeat_for_row
 from objstore.proxy.write.update_targets import Headers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.update_targets import (
-    AGAIN,
     CONTAINER,
     LISTED,
     UpdateTarget,
     acknowledged_targets,
     decode,
-    encode,
-    targets_of,
 )
 
 _PAUSES_S = (0.0, 0.1, 0.5, 1.0)
@@ -89,22 +84,21 @@ def resend_row(
     headers: The headers of the write.
     etag: The ETag of its body. It keeps a server that no longer has the object from storing the empty body.
     """
-    targets = targets_of(rows.members, rows.partition, use_replication=use_replication)
-    own = [*encode(CONTAINER, targets), *([("Etag", etag)] if etag else []), ("Content-Length", "0")]
-    again = BackendRequest(method, place.path, [*headers, (title(AGAIN), "yes"), *own])
+    request = BackendRequest(method, place.path, headers)
     for pause_s in _PAUSES_S:
         green.sleep(pause_s)
         for node in sorted(place.order.voting(place.ring, place.partition), key=lambda node: node not in stored):
-            exchange = services.caller.start(node, again, use_replication=use_replication)
-            deadline_s = green.monotonic() + place.settings.node_timeout
-            if exchange.failure is None and not wait_for_completed([exchange], deadline_s):
-                exchange.fail(PeerTimedOut(f"no response to {method}"))
-            taken = _targets_reached(services, exchange, targets)
-            if taken is not None:
-                if is_majority(services, rows, taken):
+            with_row = repeat_for_row(services, place, node, request, etag, rows, rows.members, use_replication)
+            if with_row is not None:
+                if is_on_majority(services, rows, with_row):
                     return True
                 break  # Another object server would reach no more of the targets.
     return False
+
+
+def is_on_majority(services: Services, rows: RingLocation, with_row: Collection[ReplicaLocation]) -> bool:
+    """Returns whether these members are all replicas of the database, or a quorum of those that count."""
+    return len(with_row) >= len(rows.members) or services.is_row_quorum(rows, with_row)
 
 
 def is_majority(services: Services, rows: RingLocation, taken: Collection[UpdateTarget]) -> bool:
@@ -116,23 +110,3 @@ def is_majority(services: Services, rows: RingLocation, taken: Collection[Update
         if (node.address, node.name) in places or (node.replication_address, node.name) in places
     ]
     return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
-
-
-def _targets_reached(
-    services: Services, exchange: BackendExchange, targets: Sequence[UpdateTarget]
-) -> Collection[UpdateTarget] | None:
-    """Returns the targets that have the row, or None if the server did not respond or has not applied the write.
-
-    If the server has a newer version, the row is that of the newer version.
-    """
-    head = exchange.head
-    if head is None:
-        assert exchange.failure is not None
-        services.faults.failed(exchange.node, exchange.failure)
-        return None
-    exchange.discard()
-    if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-        services.faults.refused(exchange.node, head.status)
-        return None
-    is_known = is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
-    return acknowledged_targets(targets, head.headers) if is_known else None
