@@ -54,16 +54,21 @@ class ReplicateCalls:
         self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int]
     ) -> dict[int, PartitionSummary] | NodeFailure:
         """Returns the summaries that the peer provides, which are none if it does not support the request."""
-        headers = [of_policy(policy_index), ("Content-Type", summaries.CONTENT_TYPE)]
-        response = self.client.request(
-            node, "REPLICATE", f"/{partitions[0]}", headers, summaries.encode_request(partitions),
-            answer_bytes_max=replicate_objects.RESPONSE_BYTES,
-        )  # fmt: skip
+        response = self._ask_summaries(node, policy_index, partitions, summaries.CONTENT_TYPE)
         if isinstance(response, NodeFailure):
             return response
-        if response.status == HTTPStatus.INSUFFICIENT_STORAGE:
-            return NodeFailure.of_status(node, response.status, "REPLICATE")
         return summaries.parse_response(partitions, response.headers, response.body)
+
+    def packed_summaries(
+        self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int]
+    ) -> dict[int, PartitionSummary] | NodeFailure:
+        """Works like summaries(), with the digests of an engine that packs."""
+        response = self._ask_summaries(node, policy_index, partitions, summaries.PACKED_CONTENT_TYPE)
+        if isinstance(response, NodeFailure):
+            return response
+        if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return NodeFailure.of_status(node, response.status, "REPLICATE")
+        return summaries.parse_response(partitions, response.headers, response.body, summaries.PACKED_CONTENT_TYPE)
 
     def catch_up(
         self, node: ReplicaLocation, policy_index: int, partition: int, headers: Headers, body: bytes
@@ -81,6 +86,15 @@ class ReplicateCalls:
             if isinstance(response, NodeFailure):
                 return response
         return None
+
+    def _ask_summaries(
+        self, node: ReplicaLocation, policy_index: int, partitions: Sequence[int], content_type: str
+    ) -> Reply | NodeFailure:
+        headers = [of_policy(policy_index), ("Content-Type", content_type)]
+        return self.client.request(
+            node, "REPLICATE", f"/{partitions[0]}", headers, summaries.encode_request(partitions),
+            answer_bytes_max=replicate_objects.RESPONSE_BYTES,
+        )  # fmt: skip
 
     def _request(
         self, node: ReplicaLocation, policy_index: int, path: str, *more: tuple[str, str]

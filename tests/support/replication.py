@@ -27,6 +27,7 @@ from objstore.peers.exchange import BackendCaller
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.objects.ssync_sender import SsyncSender
+from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -51,7 +52,10 @@ def make_replicator(nodes, node, *, rsync=None, clock=None, timeout_s=60.0, port
 
 
 def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rules) -> ObjectReplicator:
-    engines = engines_for(cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs()))
+    powers = part_powers(cluster.swift_dir, cluster.policies)
+    engines = engines_for(
+        cluster.policies, EngineContext(devices, cluster.secrets, clock, GreenFs(), part_power=powers)
+    )
     threads = DeviceThreads(2)
     caller = BackendCaller(ConnectionPool(), 10.0, timeout_s)
     calls = ReplicateCalls(NodeClient("object-replicator", Timeouts(10.0, timeout_s)))
@@ -74,11 +78,12 @@ def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rul
 
 def run_pass(replicator, scope=EVERYTHING):
     """Runs every job of a pass sequentially and returns the summed counts."""
-    total = {}
-    for jobs in (replicator.jobs(scope), replicator.further_jobs()):
-        for job in list(jobs):
+    total, jobs = {}, list(replicator.jobs(scope))
+    while jobs:
+        for job in jobs:
             for name, count in replicator.run(job).items():
                 total[name] = total.get(name, 0) + count
+        jobs = list(replicator.further_jobs())
     return total
 
 

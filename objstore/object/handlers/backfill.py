@@ -13,14 +13,15 @@ from objstore.http.wsgi.response import Response
 from objstore.object.context import ObjectContext
 from objstore.peers.failure import NodeFailure
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.objects.bulk_push import push_packed
-from objstore.replication.objects.digest_exchange import compare, summarise
+from objstore.replication.objects.bulk_push import BulkPush
 from objstore.replication.objects.drive_source import DriveSource
+from objstore.replication.objects.packed_digests import compare, summarise_packed
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, differing
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.runtime.concurrency.stalls import unless_stalled
+from objstore.storage.packing import PackedObjects, packing
 from objstore.wire.consistency import backfill
 from objstore.wire.replication import summaries
 
@@ -53,9 +54,9 @@ class BackfillHandler:
         node = next(filter(None, nodes.values()), None)
         waiting = [each for each in partitions if nodes[each] is not None]
         done: list[int] = []
-        for first in range(0, len(waiting), summaries.PARTITIONS_MAX):
+        for first in range(0, len(waiting), summaries.PACKED_PARTITIONS_MAX):
             assert node is not None
-            some = waiting[first : first + summaries.PARTITIONS_MAX]
+            some = waiting[first : first + summaries.PACKED_PARTITIONS_MAX]
             done += unless_stalled(partial(self._push_group, node, device, policy_index, some, until_s), check)
             if green.monotonic() > until_s:
                 break
@@ -70,12 +71,12 @@ class BackfillHandler:
         except (DomainError, OSError) as error:
             self._context.logger.warning("device=%s: backfill failed: %s", device, error)
             return []
-        for partition in partitions:
-            if partition in done:
-                continue
+        for partition in (each for each in partitions if each not in done):
+            if done and green.monotonic() > until_s:
+                break
             if self._push_partition(node, device, SsyncPartition(policy_index, str(partition))):
                 done.add(partition)
-            if green.monotonic() > until_s:
+            elif green.monotonic() > until_s:
                 break
         return [each for each in partitions if each in done]
 
@@ -84,20 +85,18 @@ class BackfillHandler:
     ) -> set[int]:
         """Returns the partitions whose digests match, and those that a bulk push has completed."""
         context, engine = self._context, self._context.engines[policy_index]
-        if engine.packed(device, policy_index) is None:
+        packed = packing(engine.packed(device, policy_index))
+        if packed is None:
             return set()
         found = compare(
-            lambda some: context.threads.read(device, summarise, engine, context.clock, device, policy_index, some),
+            partial(context.threads.read, device, summarise_packed, engine, context.clock, device, policy_index),
             dict.fromkeys(partitions, (node,)),
-            lambda peer, some: self._calls.summaries(peer, policy_index, some),
+            lambda peer, some: self._calls.packed_summaries(peer, policy_index, some),
         )
-        lacking = sorted(found.differing[node.id])
-        if found.failures or not lacking:
+        if not (lacking := found.differing(node)):
             return set(found.matching)
-        subject = SsyncPartition(policy_index, str(lacking[0]))
-        source = DriveSource(engine, context.secrets, context.threads, device, subject)
-        pushed = push_packed(self._sender, node, lacking, source, lambda: green.monotonic() > until_s)
-        return set(found.matching) | pushed.complete
+        bulk = self._bulk(node, device, SsyncPartition(policy_index, str(lacking[0])), packed)
+        return set(found.matching) | bulk.partitions(lacking, lambda: green.monotonic() > until_s).complete
 
     def _push_partition(self, node: ReplicaLocation, device: str, subject: SsyncPartition) -> bool:
         """Pushes a partition to a replica, and returns whether that replica now has everything that this drive has."""
@@ -118,8 +117,14 @@ class BackfillHandler:
                 return False
             if not replicas:
                 return True
-            source = DriveSource(engine, context.secrets, threads, device, subject)
-            return self._sender.synchronise(node, subject, replicas, source).failure is None
+            return self._sender.synchronise(node, subject, replicas, self._source(device, subject)).failure is None
         except (DomainError, OSError) as error:
             context.logger.warning("device=%s partition=%s: backfill failed: %s", device, subject.partition, error)
             return False
+
+    def _bulk(self, node: ReplicaLocation, device: str, subject: SsyncPartition, packed: PackedObjects) -> BulkPush:
+        return BulkPush(self._sender, node, self._source(device, subject), packed, self._context.clock, green.sleep)
+
+    def _source(self, device: str, subject: SsyncPartition) -> DriveSource:
+        context = self._context
+        return DriveSource(context.engines[subject.policy_index], context.secrets, context.threads, device, subject)

@@ -16,6 +16,7 @@ from objstore.http.wsgi.response import HTML, Response
 from objstore.object.context import ObjectContext
 from objstore.replication import in_sync_cache
 from objstore.replication.objects.digest_exchange import summarise
+from objstore.replication.objects.packed_digests import summarise_packed
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import is_partition
 from objstore.wire.consistency import backfill
@@ -36,7 +37,7 @@ class ReplicateHandler:
         engine, threads = self._context.engines[policy_index], self._context.threads
         if change_tokens.is_request(request.header):
             return in_sync_cache.respond(request, partial(self._stamps, path.device, policy_index))
-        if summaries.is_request(request.header):
+        if summaries.is_request(request.header) or summaries.is_packed_request(request.header):
             return self._summaries(request, path.device, policy_index)
         headers = {"content-type": HTML}
         value: dict[str, str] | None
@@ -63,14 +64,13 @@ class ReplicateHandler:
         unless_stalled(partial(threads.run, device, write), partial(threads.check, device))
 
     def _summaries(self, request: Request, device: str, policy_index: int) -> Response:
-        context = self._context
-        requested = summaries.parse_request(request.body.read(summaries.REQUEST_BYTES + 1))
-        found = context.threads.read(
-            device, summarise, context.engines[policy_index], context.clock, device, policy_index, requested
-        )
-        return Response(
-            HTTPStatus.OK, {"content-type": summaries.CONTENT_TYPE}, summaries.encode_response(found.values())
-        )
+        context, is_packed = self._context, summaries.is_packed_request(request.header)
+        bytes_max = summaries.PACKED_REQUEST_BYTES if is_packed else summaries.REQUEST_BYTES
+        requested = summaries.parse_request(request.body.read(bytes_max + 1), bytes_max)
+        arguments = context.engines[policy_index], context.clock, device, policy_index, requested
+        found = context.threads.read(device, summarise_packed if is_packed else summarise, *arguments)
+        headers = {"content-type": summaries.PACKED_CONTENT_TYPE if is_packed else summaries.CONTENT_TYPE}
+        return Response(HTTPStatus.OK, headers, summaries.encode_response(found.values()))
 
     def _stamps(self, device: str, policy_index: int, partitions: Sequence[int]) -> list[bytes]:
         engine, now_s = self._context.engines[policy_index], self._context.clock.now().seconds

@@ -106,7 +106,8 @@ class SsyncHandler:
         purpose = Purpose.of(request.header)
         if self._sessions >= self.context.settings.replication_concurrency and not purpose.is_urgent:
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many concurrent SSYNC sessions")
-        has_records = self.receiver is not None and is_true(request.header(records.HEADER)) and not any(purpose)
+        has_records = is_true(request.header(records.HEADER)) and not any(purpose)
+        has_records = has_records and self.receiver is not None and self.receiver.accepts(path.device, policy_index)
         session = _Session(path.device, path.partition, policy_index, purpose, has_records)
         headers = {"content-type": HTML, TAKES_NO_COMMIT: "True", **({records.HEADER: "yes"} if has_records else {})}
         return Response(HTTPStatus.OK, headers, self._stream(session, request.body))

@@ -29,9 +29,10 @@ from objstore.storage.engine import (
     Batch,
     StoredObject,
 )
+from objstore.storage.packing import packing
 from objstore.wire.replication.records import Record, parse_frame
 
-IN_FLIGHT_S = 900.0
+IN_FLIGHT_S = 300.0
 """The age up to which a proxy may still be sending a small write. Older writes get no notes (object/consistency),
 because a rebuild would otherwise push the notes of current writes out of their table."""
 
@@ -67,6 +68,10 @@ class RecordReceiver:
     context: ObjectContext
     late: LateWrites
     aborted: AbortedWrites
+
+    def accepts(self, device: str, policy_index: int) -> bool:
+        """Returns whether the drive packs. Otherwise a frame would need hundreds of syncs. Raises DeviceUnavailable."""
+        return packing(self.context.engines[policy_index].packed(device, policy_index)) is not None
 
     def store(self, device: str, policy_index: int, frame: bytes) -> list[str | None]:
         """Returns the error of each record, or None if it is durable or was not needed.

@@ -1,8 +1,10 @@
-"""The push of packed objects to a peer, many partitions per session.
+"""The push of packed objects to a peer, many partitions per session (record_sender.py).
 
 All packed objects of a partition are offered, without comparing suffix hashes first. Nearly every suffix has a single
-object, so an offer costs about as much as a suffix hash would. The replicator and the backfill call this for the
-partitions whose digests differ.
+object, so an offer costs about as much as a suffix hash would.
+
+A peer that requests a very recent write is probably about to receive it from the proxy. Such a write is offered again
+after a pause, and is sent only if the peer still lacks it.
 """
 
 from __future__ import annotations
@@ -14,11 +16,15 @@ from dataclasses import dataclass, field
 from objstore.peers.failure import NodeFailure
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.plan import BATCH_OBJECTS
-from objstore.replication.objects.record_sender import Offers, send_records
+from objstore.replication.objects.record_sender import Offers, RecordSession
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.clock import Clock
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica
+
+SETTLE_S = 1.0
+"""The time within which a proxy's write normally reaches all its replicas."""
 
 
 @dataclass(slots=True)
@@ -33,61 +39,87 @@ class BulkResult:
     failure: NodeFailure | None = None
 
 
-def push_packed(
-    sender: SsyncSender,
-    node: ReplicaLocation,
-    partitions: Sequence[int],
-    source: DriveSource,
-    is_overdue: Callable[[], bool] = bool,
-) -> BulkResult:
-    """Pushes the packed objects that a peer lacks. Raises DeviceUnavailable or OSError for the local drive.
+@dataclass(frozen=True, slots=True)
+class BulkPush:
+    """Pushes from one drive to one peer. Its methods raise DeviceUnavailable or OSError for the local drive.
 
-    It pushes nothing if the engine does not pack or the peer does not support records.
-
-    source: The source of any of the partitions.
-    is_overdue: Returns whether no further session may begin.
+    source: The source of any partition of the drive.
+    sleep: A green sleep function.
     """
-    result = BulkResult()
-    packed = source.engine.packed(source.device, source.subject.policy_index)
-    if packed is None:
+
+    sender: SsyncSender
+    node: ReplicaLocation
+    source: DriveSource
+    packed: PackedObjects
+    clock: Clock
+    sleep: Callable[[float], object]
+
+    def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> BulkResult:
+        """Pushes the packed objects of these partitions that the peer lacks.
+
+        It may push nothing to a peer that does not support records.
+
+        is_overdue: Returns whether no further session may begin.
+        """
+        result = BulkResult()
+        for offers, complete in self._sessions(partitions):
+            if offers and not self._offer(offers, result):
+                break
+            result.complete.update(complete)
+            if is_overdue():
+                break
         return result
-    for offers, complete in _sessions(source, packed, partitions):
-        if offers:
-            outcome = send_records(sender, node, offers, source, packed)
-            if outcome is None:
-                break
-            result.counts.update(ssync=1, objects=outcome.sent, bytes=outcome.sent_bytes)
-            result.failure = outcome.failure
-            if outcome.failure is not None:
-                break
-        result.complete.update(complete)
-        if is_overdue():
-            break
-    return result
 
+    def objects(self, replicas: Sequence[ObjectReplica]) -> BulkResult:
+        """Pushes those of these objects, which are in the source's partition, that any kind of peer lacks."""
+        result = BulkResult()
+        self._offer({self.source.subject.partition: replicas}, result)
+        return result
 
-def _sessions(
-    source: DriveSource, packed: PackedObjects, partitions: Sequence[int]
-) -> Iterator[tuple[Offers, list[int]]]:
-    """Lazily yields the offers of each session, with the partitions that it completes."""
-    offers: dict[str, Sequence[ObjectReplica]] = {}
-    complete: list[int] = []
-    room = BATCH_OBJECTS
-    for partition in partitions:
-        replicas, is_all_packed = source.threads.read(source.device, _inventory, packed, str(partition))
-        while len(replicas) > room:
-            offers[str(partition)], replicas = replicas[:room], replicas[room:]
-            yield offers, complete
-            offers, complete, room = {}, [], BATCH_OBJECTS
-        if replicas:
-            offers[str(partition)] = replicas
-            room -= len(replicas)
-        if is_all_packed:
-            complete.append(partition)
-    yield offers, complete
+    def _offer(self, offers: Offers, result: BulkResult) -> bool:
+        """Returns whether the peer now has all the objects."""
+        began_s = self.clock.monotonic()
+        held = self._run_session(offers, self._is_in_flight, result)
+        if held:
+            self.sleep(max(0.0, began_s + SETTLE_S - self.clock.monotonic()))
+            held = self._run_session(held, lambda replica: False, result)
+        return held is not None
 
+    def _is_in_flight(self, replica: ObjectReplica) -> bool:
+        return abs(self.clock.now().seconds - (replica.times.meta or replica.times.data).seconds) < SETTLE_S
 
-def _inventory(packed: PackedObjects, partition: str) -> tuple[list[ObjectReplica], bool]:
-    # An object may change its form during the inventory, so the files are looked for both before and after it.
-    was_all_packed = packed.is_all_packed(partition)
-    return packed.inventory(partition), was_all_packed and packed.is_all_packed(partition)
+    def _run_session(
+        self, offers: Offers, holds_back: Callable[[ObjectReplica], bool], result: BulkResult
+    ) -> Offers | None:
+        """Returns the requested objects that were held back, or None if the session failed or was not supported."""
+        session = RecordSession(self.source, self.packed, offers, holds_back)
+        outcome = session.run(self.sender, self.node)
+        if outcome is None:
+            return None
+        result.counts.update(ssync=1, objects=outcome.sent, bytes=outcome.sent_bytes)
+        result.failure = outcome.failure
+        return session.held if outcome.failure is None else None
+
+    def _sessions(self, partitions: Sequence[int]) -> Iterator[tuple[Offers, list[int]]]:
+        """Lazily yields the offers of each session, with the partitions that it completes."""
+        offers: dict[str, Sequence[ObjectReplica]] = {}
+        complete: list[int] = []
+        room = BATCH_OBJECTS
+        for partition in partitions:
+            replicas, is_all_packed = self.source.threads.read(self.source.device, self._inventory, str(partition))
+            while len(replicas) > room:
+                if room:
+                    offers[str(partition)], replicas = replicas[:room], replicas[room:]
+                yield offers, complete
+                offers, complete, room = {}, [], BATCH_OBJECTS
+            if replicas:
+                offers[str(partition)] = replicas
+                room -= len(replicas)
+            if is_all_packed:
+                complete.append(partition)
+        yield offers, complete
+
+    def _inventory(self, partition: str) -> tuple[list[ObjectReplica], bool]:
+        # An object may change its form during the inventory, so the files are looked for both before and after it.
+        was_all_packed = self.packed.is_all_packed(partition)
+        return self.packed.inventory(partition), was_all_packed and self.packed.is_all_packed(partition)

@@ -7,8 +7,8 @@ while the peer stores the previous one. As in any session (ssync_sender.py), a c
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.http.client.api import PeerError
@@ -25,10 +25,9 @@ from objstore.replication.objects.ssync_sender import (
     send_object,
 )
 from objstore.ring.model import ReplicaLocation
-from objstore.runtime.checksum import crc32c, parse_crc
-from objstore.storage.engine import CRC_HEADER, TIMESTAMP, StoredPartition
+from objstore.storage.engine import TIMESTAMP
 from objstore.storage.packing import PackedObjects
-from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
+from objstore.storage.replicas import ObjectReplica, OpenReplica
 from objstore.wire.replication import records, ssync
 from objstore.wire.replication.records import Record
 from objstore.wire.replication.ssync import BadLine, Offer, WantedParts
@@ -48,7 +47,8 @@ class _Frame:
 
     count: The number of objects that were visited.
     sent: The number of objects in `content`.
-    others: The partition and hash of each object that is damaged or does not fit into a record.
+    others: The partition and hash of each object that must go through send_object(), which also quarantines a
+    damaged one.
     """
 
     content: bytes
@@ -57,57 +57,89 @@ class _Frame:
     others: list[tuple[str, str]]
 
 
-def send_records(
-    sender: SsyncSender, node: ReplicaLocation, offers: Offers, source: DriveSource, packed: PackedObjects
-) -> SsyncResult | None:
-    """Offers objects to a peer, and sends those that it requests. Errors of the peer are returned, never raised.
-
-    Returns None if the peer does not support records. The result's `in_sync` is empty.
+@dataclass(slots=True)
+class RecordSession:
+    """One session, which offers objects to a peer and sends those that it requests.
 
     source: The source of any of the partitions.
+    holds_back: Selects requested objects that are not sent. They are collected in `held`.
     """
-    headers = [of_policy(source.subject.policy_index), records.REQUESTED]
-    try:
-        session = open_duplex(sender.caller, node, ssync.METHOD, f"/{next(iter(offers))}", headers, sender.timeout_s)
-    except PeerError as error:
-        return SsyncResult(failure=NodeFailure.of_error(node, error))
-    if isinstance(session, NodeFailure):
-        return SsyncResult(failure=session)
-    is_supported = records.HEADER in session.headers
-    try:
-        sent = _run_session(session, offers if is_supported else {}, source, packed)
-    except BadLine as error:
-        return SsyncResult(failure=NodeFailure.of_lie(node, str(error)))
-    except (PeerError, OSError, DeviceUnavailable, CorruptBody, ssync.LineBreak) as error:
-        return SsyncResult(sent_bytes=session.sent, failure=NodeFailure.of_error(node, error))
-    finally:
-        session.close()
-    return SsyncResult(sent=sent, sent_bytes=session.sent) if is_supported else None
 
+    source: DriveSource
+    packed: PackedObjects
+    offers: Offers
+    holds_back: Callable[[ObjectReplica], bool]
+    held: dict[str, list[ObjectReplica]] = field(default_factory=dict)
 
-def _run_session(session: DuplexRequest, offers: Offers, source: DriveSource, packed: PackedObjects) -> int:
-    lines = []
-    for partition, replicas in offers.items():
-        lines.append(records.PARTITION + partition)
-        lines += [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
-    partition_of = {replica.hash_hex: partition for partition, replicas in offers.items() for replica in replicas}
-    wanted = exchange_offers(session, lines, partition_of)
-    session.send(ssync.encode(ssync.UPDATES_START))
-    pairs = [(partition_of[hash_hex], hash_hex) for hash_hex in wanted]
-    ordered = source.threads.read(source.device, packed.in_storage_order, pairs) if pairs else []
-    others = sorted(set(pairs) - set(ordered))  # A large object has replaced these since they were offered.
-    sent = done = 0
-    while done < len(ordered):
-        frame = source.threads.read(source.device, _read_frame, source, ordered[done : done + FRAME_RECORDS], wanted)
-        _send_frame(session, frame.content, source)
-        done, sent = done + frame.count, sent + frame.sent
-        others += frame.others
-    for partition, hash_hex in others:
-        session.send(ssync.encode(records.PARTITION + partition))
-        subject = SsyncPartition(source.subject.policy_index, partition)
-        sent += send_object(session, wanted[hash_hex], replace(source, subject=subject))
-    end_updates(session)
-    return sent
+    def run(self, sender: SsyncSender, node: ReplicaLocation) -> SsyncResult | None:
+        """Returns the result, whose `in_sync` is empty. Errors of the peer are returned, never raised.
+
+        A peer that does not support records gets an ordinary session. If the offers span several partitions, it gets
+        nothing, and the result is None.
+        """
+        headers, path = [of_policy(self.source.subject.policy_index), records.REQUESTED], f"/{next(iter(self.offers))}"
+        try:
+            session = open_duplex(sender.caller, node, ssync.METHOD, path, headers, sender.timeout_s)
+        except PeerError as error:
+            return SsyncResult(failure=NodeFailure.of_error(node, error))
+        if isinstance(session, NodeFailure):
+            return SsyncResult(failure=session)
+        has_records = records.HEADER in session.headers
+        is_possible = has_records or len(self.offers) == 1
+        try:
+            wanted, pairs = self._exchange(session, self.offers if is_possible else {}, has_records)
+            session.send(ssync.encode(ssync.UPDATES_START))
+            sent = self._send(session, wanted, pairs, has_records)
+            end_updates(session)
+        except BadLine as error:
+            return SsyncResult(failure=NodeFailure.of_lie(node, str(error)))
+        except (PeerError, OSError, DeviceUnavailable, CorruptBody, ssync.LineBreak) as error:
+            return SsyncResult(sent_bytes=session.sent, failure=NodeFailure.of_error(node, error))
+        finally:
+            session.close()
+        return SsyncResult(sent=sent, sent_bytes=session.sent) if is_possible else None
+
+    def _exchange(
+        self, session: DuplexRequest, offers: Offers, has_records: bool
+    ) -> tuple[Mapping[str, WantedParts], list[tuple[str, str]]]:
+        """Returns the peer's requests by hash, and the partition and hash of each object to send."""
+        lines = []
+        for partition, replicas in offers.items():
+            if has_records:
+                lines.append(records.PARTITION + partition)
+            lines += [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
+        offered = {each.hash_hex: (partition, each) for partition, replicas in offers.items() for each in replicas}
+        wanted, pairs = exchange_offers(session, lines, offered), []
+        for hash_hex in wanted:
+            partition, replica = offered[hash_hex]
+            if self.holds_back(replica):
+                self.held.setdefault(partition, []).append(replica)
+            else:
+                pairs.append((partition, hash_hex))
+        return wanted, pairs
+
+    def _send(
+        self, session: DuplexRequest, wanted: Mapping[str, WantedParts], pairs: list[tuple[str, str]], has_records: bool
+    ) -> int:
+        """Returns the number of objects sent."""
+        source = self.source
+        ordered = source.threads.read(source.device, self.packed.in_storage_order, pairs) if pairs else []
+        others = sorted(set(pairs) - set(ordered))  # A large object has replaced these since they were offered.
+        if not has_records:
+            ordered, others = [], ordered + others
+        sent = done = 0
+        while done < len(ordered):
+            some = ordered[done : done + FRAME_RECORDS]
+            frame = source.threads.read(source.device, _read_frame, self.packed, some, wanted)
+            _send_frame(session, frame.content, source)
+            done, sent = done + frame.count, sent + frame.sent
+            others += frame.others
+        for partition, hash_hex in others:
+            if has_records:
+                session.send(ssync.encode(records.PARTITION + partition))
+            subject = SsyncPartition(source.subject.policy_index, partition)
+            sent += send_object(session, wanted[hash_hex], replace(source, subject=subject))
+        return sent
 
 
 def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:
@@ -121,15 +153,12 @@ def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> 
         rest = rest[count:]
 
 
-def _read_frame(source: DriveSource, objects: Sequence[tuple[str, str]], wanted: Mapping[str, WantedParts]) -> _Frame:
+def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wanted: Mapping[str, WantedParts]) -> _Frame:
     """Reads the leading objects until a frame is full. Runs in a thread of the drive."""
     frame, pieces, size_bytes = _Frame(b"", 0, 0, []), [], 0
-    handles: dict[str, StoredPartition] = {}
-    for partition, hash_hex in objects:
-        if partition not in handles:
-            handles[partition] = source.engine.partition(source.device, source.subject.policy_index, partition)
+    for (partition, hash_hex), opened in zip(objects, packed.read(objects), strict=True):
         frame.count += 1
-        encoded = _encoded(handles[partition], int(partition), wanted[hash_hex])
+        encoded = None if opened is None else _encoded(opened, int(partition), wanted[hash_hex])
         if encoded is None or size_bytes + len(encoded) > records.FRAME_BYTES_MAX:
             frame.others.append((partition, hash_hex))
             continue
@@ -142,38 +171,20 @@ def _read_frame(source: DriveSource, objects: Sequence[tuple[str, str]], wanted:
     return frame
 
 
-def _encoded(stored: StoredPartition, partition: int, wanted: WantedParts) -> bytes | None:
-    """Returns an object's records, or b"" if it no longer exists.
-
-    Returns None for an object that must go through send_object(), which also quarantines a damaged one.
-    """
-    try:
-        opened = stored.open_replica(wanted.hash_hex)
-    except DamagedObject:
-        return None
-    if opened is None:
-        return b""
-    try:
-        found = _records(opened, partition, wanted)
-    finally:
-        opened.close()
-    if found is None:
-        return None
+def _encoded(opened: OpenReplica, partition: int, wanted: WantedParts) -> bytes | None:
+    """Returns an object's records, or None if it exceeds their format."""
+    found = _records(opened, partition, wanted)
     encoded = [piece for record in found if (piece := record.encode()) is not None]
     return b"".join(encoded) if len(encoded) == len(found) else None
 
 
-def _records(opened: OpenReplica, partition: int, wanted: WantedParts) -> list[Record] | None:
+def _records(opened: OpenReplica, partition: int, wanted: WantedParts) -> list[Record]:
     times = opened.times
     if opened.data is None or opened.body is None:
         return [Record(partition, "DELETE", opened.name, {TIMESTAMP: times.data.internal})]
     found = []
     if wanted.data:
-        if opened.size > records.BODY_BYTES_MAX:
-            return None
         body = opened.body.pread(opened.size, 0)
-        if len(body) != opened.size or parse_crc(opened.data.get(CRC_HEADER)) not in (None, crc32c(body)):
-            return None
         found.append(Record(partition, "PUT", opened.name, {**opened.data, TIMESTAMP: times.data.internal}, body))
     if wanted.meta and opened.meta is not None and times.meta is not None:
         found.append(Record(partition, "POST", opened.name, {**opened.meta, TIMESTAMP: times.meta.internal}))

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import blake2b
 
@@ -12,10 +14,12 @@ from objstore.storage.address import is_suffix
 from objstore.storage.files import removal
 from objstore.storage.outbox import intent_markers
 from objstore.storage.packed.drive import PolicyDrive
-from objstore.storage.packed.objects import file_names
+from objstore.storage.packed.hashes import expired_keys
+from objstore.storage.packed.objects import ObjectParts, file_names
 from objstore.storage.packed.rows import ENTRY, entries_of, names_of
 from objstore.storage.packing import DIGEST_BYTES
-from objstore.storage.replicas import ObjectReplica, times_of
+from objstore.storage.reclaim import CleaningRules
+from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, times_of
 from objstore.storage.resolve import resolve
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
@@ -24,23 +28,36 @@ NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
 @dataclass(frozen=True, slots=True)
 class BulkAccess:
     drive: PolicyDrive
+    rules: Callable[[], CleaningRules]
 
-    def digest(self, partition: str) -> bytes:
+    @property
+    def is_packing(self) -> bool:
+        return self.drive.is_packing
+
+    def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
         drive = self.drive
-        space = drive.key_space(partition, drive.log.checked_view())
-        sums = (0, 0) if space is None else space[0].sums(*space[1:])
-        hashes = drive.files.hashes(drive.device, drive.policy_index, partition, relist=True)
-        return blake2b(repr((sums, sorted(hashes.items()))).encode(), digest_size=DIGEST_BYTES).digest()
+        drive.log.checked_view()
+        for partition in map(str, partitions):
+            # An object gains its new form before it loses the old one, so a move in either direction is covered.
+            before = self._file_hashes(partition)
+            space = drive.key_space(partition, drive.log.view())
+            sums = (0, 0) if space is None else space[0].sums(*space[1:])
+            hashes = self._file_hashes(partition)
+            # Files that have changed in between yield a digest that no other replica has.
+            state = sums, sorted(hashes.items()), b"" if hashes == before else os.urandom(DIGEST_BYTES)
+            yield blake2b(repr(state).encode(), digest_size=DIGEST_BYTES).digest()
 
     def inventory(self, partition: str) -> list[ObjectReplica]:
         file_suffixes, found = self._file_suffixes(partition), []
-        for key, row in self.drive.partition_rows(partition).items():
+        rows = self.drive.partition_rows(partition)
+        expired = set(expired_keys(rows, self.rules()))
+        for key, row in rows.items():
             hash_hex, packed = key.hex(), names_of(row)
             files = file_names(self.drive.directory(partition, hash_hex)) if hash_hex[-3:] in file_suffixes else ()
             names = tuple(sorted({*packed, *files})) if files or len(packed) > 1 else packed
             live = resolve(names)
             base = live.data or live.tombstone
-            if base is not None and base.name in packed and (times := times_of(live)) is not None:
+            if base is not None and base.name in packed and key not in expired and (times := times_of(live)):
                 found.append(ObjectReplica(hash_hex, times, names))
         return found
 
@@ -51,6 +68,19 @@ class BulkAccess:
         view, by_key = self.drive.log.view(), {bytes.fromhex(each[1]): each for each in objects}
         rows = {} if view is None else view.rows_of(list(by_key))
         return [by_key[key] for _, key in sorted((ENTRY.unpack_from(row)[0], key) for key, row in rows.items() if row)]
+
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[OpenReplica | None]:
+        drive, keys = self.drive, [bytes.fromhex(hash_hex) for _, hash_hex in objects]
+        file_suffixes = {partition: self._file_suffixes(partition) for partition in {each[0] for each in objects}}
+        view = drive.log.view()
+        rows = {} if view is None else view.rows_of(keys)
+        for (partition, hash_hex), key in zip(objects, keys, strict=True):
+            opened = None
+            has_files = hash_hex[-3:] in file_suffixes[partition] and file_names(drive.directory(partition, hash_hex))
+            if view is not None and not has_files:
+                with suppress(DamagedObject):
+                    opened = ObjectParts(drive.fs, key, rows.get(key, b""), view.read, "", ()).open_replica()
+            yield opened
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         drive, confirmed = self.drive, list(confirmed)
@@ -94,6 +124,12 @@ class BulkAccess:
                 else:
                     removed += 1
         return removed, in_files
+
+    def _file_hashes(self, partition: str) -> dict[str, str]:
+        drive = self.drive
+        if not os.access(f"{drive.top}/{partition}", os.F_OK):
+            return {}
+        return drive.files.hashes(drive.device, drive.policy_index, partition, relist=True)
 
     def _file_suffixes(self, partition: str) -> set[str]:
         return set(filter(is_suffix, file_names(f"{self.drive.top}/{partition}")))

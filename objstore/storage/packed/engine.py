@@ -211,10 +211,10 @@ class PackedEngine:
 
     def partition(self, device: str, policy_index: int, partition: str) -> PackedPartition:
         files = self._files.partition(device, policy_index, partition)
-        return PackedPartition(self.drive(device, policy_index), partition, files)
+        return PackedPartition(self.packed(device, policy_index), partition, files)
 
     def packed(self, device: str, policy_index: int) -> BulkAccess:
-        return BulkAccess(self.drive(device, policy_index))
+        return BulkAccess(self.drive(device, policy_index), self._rules)
 
     def maintain(self, device: str, policy_index: int) -> bool:
         return Compaction(self.drive(device, policy_index).log, is_retiring=not self._is_packing).step()

@@ -17,7 +17,6 @@ from objstore.storage.files.stored_partition import FilePartition
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.packed.bulk import BulkAccess, is_written_since
 from objstore.storage.packed.conversion import Conversion
-from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import ObjectParts, consistently, file_names
 from objstore.storage.packed.rows import ENTRY, names_of
 from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, times_of
@@ -27,8 +26,9 @@ from objstore.storage.resolve import LiveSet, resolve
 class PackedPartition:
     """One partition. `files` is the file engine's handle for it."""
 
-    def __init__(self, drive: PolicyDrive, partition: str, files: FilePartition) -> None:
-        self._drive = drive
+    def __init__(self, bulk: BulkAccess, partition: str, files: FilePartition) -> None:
+        self._bulk = bulk
+        self._drive = bulk.drive
         self._partition = partition
         self._files = files
         self._listed: tuple[object, dict[str, dict[str, bytes]]] | None = None
@@ -99,7 +99,7 @@ class PackedPartition:
                     fs.unlink(path)
 
     def remove_confirmed(self, suffix: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
-        removed = BulkAccess(self._drive).remove_confirmed(self._partition, confirmed, unsafe_since_ns)
+        removed = self._bulk.remove_confirmed(self._partition, confirmed, unsafe_since_ns)
         self._has_removed |= removed > 0
         return removed
 
@@ -125,8 +125,8 @@ class PackedPartition:
     # rsync
 
     @property
-    def rsync_directory(self) -> str | None:
-        return None
+    def rsync_directory(self) -> str:
+        return self._files.path
 
     def prepare_for_rsync(self) -> None:
         self._files.prepare_for_rsync()

@@ -12,6 +12,9 @@ REPLICATE per partition (replicate_objects.py) would cost as much as the writes 
                                                              suffix hashes; only the first few if hashing is slow
 
 Other servers mistake this for a request about the first partition, and respond with another Content-Type.
+
+With PACKED_CONTENT_TYPE, the request names up to PACKED_PARTITIONS_MAX partitions, and the digests are those of an
+engine that packs (storage/packing.py). A server whose engine does not pack responds with no summaries.
 """
 
 from __future__ import annotations
@@ -27,10 +30,13 @@ from objstore.wire.header_values import Header
 
 CONTENT_TYPE = "application/x-objstore-summaries"
 PARTITIONS_MAX = 32
+PACKED_CONTENT_TYPE = "application/x-objstore-packed-summaries"
+PACKED_PARTITIONS_MAX = 256
 _DIGEST_BYTES = 16
 _PARTITION = struct.Struct("<I")
 _SUMMARY = struct.Struct(f"{TOKEN_BYTES}s{_DIGEST_BYTES}s")
 REQUEST_BYTES = PARTITIONS_MAX * _PARTITION.size
+PACKED_REQUEST_BYTES = PACKED_PARTITIONS_MAX * _PARTITION.size
 
 
 class PartitionSummary(NamedTuple):
@@ -49,13 +55,17 @@ def is_request(header: Header) -> bool:
     return header("content-type") == CONTENT_TYPE
 
 
+def is_packed_request(header: Header) -> bool:
+    return header("content-type") == PACKED_CONTENT_TYPE
+
+
 def encode_request(partitions: Iterable[int]) -> bytes:
     return b"".join(map(_PARTITION.pack, partitions))
 
 
-def parse_request(body: bytes) -> list[int]:
+def parse_request(body: bytes, bytes_max: int = REQUEST_BYTES) -> list[int]:
     """Parses a request body. Raises BadRequest."""
-    if not 0 < len(body) <= REQUEST_BYTES or len(body) % _PARTITION.size:
+    if not 0 < len(body) <= bytes_max or len(body) % _PARTITION.size:
         raise BadRequest(f"Invalid request body: {len(body)} bytes")
     partitions = [partition for (partition,) in _PARTITION.iter_unpack(body)]
     if len(set(partitions)) < len(partitions):
@@ -67,9 +77,11 @@ def encode_response(summaries: Iterable[PartitionSummary]) -> bytes:
     return b"".join([_SUMMARY.pack(*each) for each in summaries])
 
 
-def parse_response(asked: Sequence[int], headers: Mapping[str, str], body: bytes) -> dict[int, PartitionSummary]:
+def parse_response(
+    asked: Sequence[int], headers: Mapping[str, str], body: bytes, content_type: str = CONTENT_TYPE
+) -> dict[int, PartitionSummary]:
     """Returns the summaries by partition, or none if the response is of another kind."""
     count, rest = divmod(len(body), _SUMMARY.size)
-    if headers.get("content-type") != CONTENT_TYPE or rest or count > len(asked):
+    if headers.get("content-type") != content_type or rest or count > len(asked):
         return {}
     return dict(zip(asked, map(PartitionSummary._make, _SUMMARY.iter_unpack(body)), strict=False))

@@ -160,9 +160,9 @@ def test_the_change_token_stays_until_the_next_write(engine, partition):
 
 
 def test_only_an_engine_with_directories_has_a_location_that_exists(engine, partition, tmp_path):
-    has_directories = not isinstance(engine, MemoryEngine | PackedEngine)
     assert partition.location(HASH).startswith(f"{tmp_path}/sda/objects/0/")
-    assert os.path.exists(partition.location(HASH)) == (partition.rsync_directory is not None) == has_directories
+    assert os.path.exists(partition.location(HASH)) == (not isinstance(engine, MemoryEngine | PackedEngine))
+    assert (partition.rsync_directory is None) == isinstance(engine, MemoryEngine)
 
 
 def test_each_policy_has_its_own_engine(tmp_path):

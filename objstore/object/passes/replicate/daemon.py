@@ -3,9 +3,8 @@
 The basic job is one partition of one policy on one drive. A primary compares suffix hashes with the other primaries,
 and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
 each peer (replication/in_sync_cache.py). Changed partitions first go through a digest exchange, many per job, and only
-those that differ are compared individually (replication/objects/digest_exchange.py). Packed objects are
-pushed before that, for all partitions of the job together (replication/objects/bulk_push.py). A partition without files
-then needs no individual comparison.
+those that differ are compared individually (replication/objects/digest_exchange.py). A drive that packs small objects
+first compares and pushes those in bulk (packed.py), which usually leaves nothing for these steps.
 
 A handoff pushes everything to all primaries and then removes its own replica:
 
@@ -40,6 +39,7 @@ from objstore.core.policy import Policies, policy_directory
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.maintenance import MaintenanceJob
+from objstore.object.passes.replicate.packed import BulkReplication, PackedHandoffsJob, PackedPrimariesJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.peers.failure import NodeFailure
@@ -47,7 +47,7 @@ from objstore.peers.node_client import Reply
 from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
 from objstore.replication.backfill import Backfill, StalePartitions
 from objstore.replication.in_sync_cache import InSyncCache
-from objstore.replication.objects.digest_exchange import Comparison, Summaries, compare, summarise
+from objstore.replication.objects.digest_exchange import MatchingPartition, matching_partitions, summarise
 from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.replication.scrub import Scrubber
@@ -60,8 +60,9 @@ from objstore.storage.address import is_partition
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engines, StoredPartition
 from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
+from objstore.storage.packing import packing
 from objstore.storage.replicas import ObjectReplica
-from objstore.wire.replication.summaries import PARTITIONS_MAX
+from objstore.wire.replication.summaries import PACKED_PARTITIONS_MAX, PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
 _LOCK_TIMEOUT_S = 5.0
@@ -107,14 +108,6 @@ class DigestExchangeJob(PassJob):
 
 
 @dataclass(frozen=True, slots=True)
-class PackedHandoffsJob(PassJob):
-    """The replication of several handoff partitions, whose packed objects are pushed together."""
-
-    policy_index: int
-    partitions: tuple[int, ...]
-
-
-@dataclass(frozen=True, slots=True)
 class ObjectBackfillJob(PassJob):
     """The backfill of a drive that may lack data that it has acknowledged."""
 
@@ -133,6 +126,7 @@ ReplicateJob = (
     PartitionJob
     | ObjectTokenCheckJob
     | DigestExchangeJob
+    | PackedPrimariesJob
     | PackedHandoffsJob
     | ObjectBackfillJob
     | UnavailableDriveJob
@@ -264,7 +258,7 @@ class ObjectReplicator:
         if equal:
             yield ObjectTokenCheckJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
-        is_packing = engine.packed(device, policy_index) is not None
+        is_packing = self._is_packing(device, policy_index)
         to_exchange, handoffs = [], []
         for partition in others:
             is_primary = self._peers(device, ring, partition) is not None
@@ -274,20 +268,25 @@ class ObjectReplicator:
                 yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
             else:
                 to_exchange.append(partition)
-        for some in _groups(handoffs):
+        for some in _groups(handoffs, PARTITIONS_MAX):
             yield PackedHandoffsJob(f"{_place(device, policy_index)}: handoff {some[0]}", device, policy_index, some)
-        yield from self._digest_jobs(device, policy_index, to_exchange)
+        yield from self._comparison_jobs(device, policy_index, to_exchange)
 
-    def _digest_jobs(
-        self, device: str, policy_index: int, partitions: Sequence[int]
-    ) -> Iterator[DigestExchangeJob | PartitionJob]:
-        is_packing = self.engines[policy_index].packed(device, policy_index) is not None
-        for some in _groups(partitions):
-            if len(some) == 1 and not is_packing:
-                yield _partition_job(device, policy_index, some[0])
-            else:
-                key = f"{_place(device, policy_index)}: {some[0]} and others"
-                yield DigestExchangeJob(key, device, policy_index, some)
+    def _comparison_jobs(self, device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[ReplicateJob]:
+        if not self._is_packing(device, policy_index):
+            yield from _digest_jobs(device, policy_index, partitions)
+            return
+        # Adjacent partitions are adjacent in the index, so only the groups are shuffled.
+        groups = list(_groups(sorted(partitions), PACKED_PARTITIONS_MAX))
+        self.random.shuffle(groups)
+        for some in groups:
+            yield PackedPrimariesJob(f"{_place(device, policy_index)}: packed {some[0]}", device, policy_index, some)
+
+    def _is_packing(self, device: str, policy_index: int) -> bool:
+        try:
+            return packing(self.engines[policy_index].packed(device, policy_index)) is not None
+        except DeviceUnavailable:
+            return False  # The drive's jobs report this.
 
     def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation] | None:
         """Returns the other primaries, or None if the drive is not a primary."""
@@ -353,8 +352,10 @@ class ObjectReplicator:
             return self._backfill(job)
         if isinstance(job, DigestExchangeJob):
             return self._exchange_digests(job)
+        if isinstance(job, PackedPrimariesJob):
+            return self._synchronise_packed(job)
         if isinstance(job, PackedHandoffsJob):
-            return self._revert_together(job)
+            return self._revert_packed(job)
         return self._compare(job) if isinstance(job, ObjectTokenCheckJob) else self._replicate(job)
 
     def _backfill(self, job: ObjectBackfillJob) -> Counts:
@@ -379,91 +380,68 @@ class ObjectReplicator:
         found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
         for failure in found.failures:
             _log.warning("job=%s: %s", job.key, failure.reason)
-        self._changed.extend(self._digest_jobs(job.device, job.policy_index, [*found.changed]))
+        self._changed.extend(self._comparison_jobs(job.device, job.policy_index, [*found.changed]))
         count = len(job.partitions) - len(found.changed)
         return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
 
     def _exchange_digests(self, job: DigestExchangeJob) -> Counts:
+        matching = self._matching(job)
+        counts = Counter(attempted=len(matching), success=len(matching))
+        agreements = self._agreements.get((job.device, job.policy_index))
+        for partition, found in matching.items():
+            counts["hashmatch"] += len(found.others)
+            if agreements is not None:
+                agreements.note(partition, found.own, found.others)
+        for partition in job.partitions:
+            if partition not in matching:
+                counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+        return counts
+
+    def _matching(self, job: DigestExchangeJob) -> Mapping[int, MatchingPartition]:
+        def ask(node: ReplicaLocation, partitions: Sequence[int]) -> Mapping[int, PartitionSummary]:
+            if self.absences.of(node) is not None:
+                return {}
+            response = self.calls.summaries(node, job.policy_index, partitions)
+            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
+            return {} if isinstance(response, NodeFailure) else response
+
+        ring = self.rings.current(job.policy_index)
+        if ring is None:
+            return {}
+        peers = {each: nodes for each in job.partitions if (nodes := self._peers(job.device, ring, each)) is not None}
+        engine = self.engines[job.policy_index]
+        own = self.threads.run(job.device, summarise, engine, self.clock, job.device, job.policy_index, [*peers])
+        return matching_partitions(own, peers, ask)
+
+    def _synchronise_packed(self, job: PackedPrimariesJob) -> Counts:
         ring = self.rings.current(job.policy_index)
         peers = {
             partition: nodes
             for partition in job.partitions
             if ring is not None and (nodes := self._peers(job.device, ring, partition)) is not None
         }
-        found = self._compare_digests(job, peers)
-        counts: Counter[str] = Counter()
-        agreements = self._agreements.get((job.device, job.policy_index))
-        for partition, matching in found.matching.items():
-            if agreements is not None:
-                agreements.note(partition, matching.own, matching.others)
-        individual = set(job.partitions) - peers.keys()
-        failed: set[int] = set()
-        is_packing = self.engines[job.policy_index].packed(job.device, job.policy_index) is not None
-        for node in {node.id: node for nodes in peers.values() for node in nodes}.values():
-            lacking, failure = found.differing[node.id], found.failures.get(node.id)
-            if is_packing and failure is not None and not failure.is_unmounted:
-                # An individual comparison would hash every object, only to meet the same failure.
-                self._fail(counts, job, failure.reason)
-                failed |= lacking
-            elif failure is None:
-                individual |= lacking - self._push_packed(job, node, sorted(lacking), counts)
-            else:
-                individual |= lacking
-        for partition in job.partitions:
-            if partition in individual:
-                counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
-            else:
-                same = sum(partition not in found.differing[node.id] for node in peers[partition])
-                counts.update(attempted=1, success=int(partition not in failed), hashmatch=same)
-        return counts
-
-    def _compare_digests(self, job: DigestExchangeJob, peers: Mapping[int, Sequence[ReplicaLocation]]) -> Comparison:
-        def ask(node: ReplicaLocation, partitions: Sequence[int]) -> Summaries | NodeFailure:
-            if (absent := self.absences.of(node)) is not None:
-                return absent
-            response = self.calls.summaries(node, job.policy_index, partitions)
-            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
-            return response
-
-        engine = self.engines[job.policy_index]
-        own = partial(summarise, engine, self.clock, job.device, job.policy_index)
-        return compare(lambda partitions: self.threads.run(job.device, own, partitions), peers, ask)
-
-    def _revert_together(self, job: PackedHandoffsJob) -> Counts:
-        counts: Counter[str] = Counter()
-        ring = self.rings.current(job.policy_index)
-        shared: dict[int, tuple[ReplicaLocation, list[int]]] = {}
-        for partition in job.partitions:
-            if ring is not None and partition < ring.partition_count:
-                for node in role_of(ring.members(partition), partial(self.here.is_device, device=job.device)).peers:
-                    shared.setdefault(node.id, (node, []))[1].append(partition)
-        for node, partitions in shared.values():
-            self._push_packed(job, node, partitions, counts)
-        for partition in job.partitions:
-            counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
-        return counts
-
-    def _push_packed(
-        self,
-        job: DigestExchangeJob | PackedHandoffsJob,
-        node: ReplicaLocation,
-        partitions: Sequence[int],
-        counts: Counter[str],
-    ) -> set[int]:
-        """Returns the partitions that the push has completed. The individual jobs of the others meet and count any
-        error."""
-        if not partitions or self.absences.of(node) is not None:
-            return set()
+        bulk = BulkReplication(job, self.deliverer, self.absences)
         try:
-            pushed = self.deliverer.push_packed(node, job.device, job.policy_index, partitions)
+            left = [*bulk.synchronise(peers), *(each for each in job.partitions if each not in peers)]
         except (DomainError, OSError) as error:
-            _log.warning("job=%s: %s", job.key, error)
-            return set()
-        counts.update(pushed.counts)
-        if pushed.failure is not None:
-            self.absences.note(node, pushed.failure)
-            _log.warning("job=%s: %s", job.key, pushed.failure.reason)
-        return pushed.complete
+            self._fail(bulk.counts, job, str(error))
+            return bulk.counts
+        if (agreements := self._agreements.get((job.device, job.policy_index))) is not None:
+            for partition, matching in bulk.matching.items():
+                agreements.note(partition, matching.own, matching.others)
+        self.random.shuffle(left)
+        self._changed.extend(_digest_jobs(job.device, job.policy_index, left))
+        return bulk.counts
+
+    def _revert_packed(self, job: PackedHandoffsJob) -> Counts:
+        bulk = BulkReplication(job, self.deliverer, self.absences)
+        if (ring := self.rings.current(job.policy_index)) is not None:
+            is_here = partial(self.here.is_device, device=job.device)
+            known = [each for each in job.partitions if each < ring.partition_count]
+            bulk.push_to_primaries({each: role_of(ring.members(each), is_here).peers for each in known})
+        for partition in job.partitions:
+            bulk.counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+        return bulk.counts
 
     def _replicate(self, job: PartitionJob) -> Counts:
         counts: Counter[str] = Counter(attempted=1)
@@ -652,9 +630,19 @@ def _partition_job(device: str, policy_index: int, partition: int, overlooked: t
     return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
 
 
-def _groups(partitions: Sequence[int]) -> Iterator[tuple[int, ...]]:
-    for first in range(0, len(partitions), PARTITIONS_MAX):
-        yield tuple(partitions[first : first + PARTITIONS_MAX])
+def _digest_jobs(
+    device: str, policy_index: int, partitions: Sequence[int]
+) -> Iterator[DigestExchangeJob | PartitionJob]:
+    for some in _groups(partitions, PARTITIONS_MAX):
+        if len(some) == 1:
+            yield _partition_job(device, policy_index, some[0])
+        else:
+            yield DigestExchangeJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
+
+
+def _groups(partitions: Sequence[int], size: int) -> Iterator[tuple[int, ...]]:
+    for first in range(0, len(partitions), size):
+        yield tuple(partitions[first : first + size])
 
 
 def _place(device: str, policy_index: int) -> str:

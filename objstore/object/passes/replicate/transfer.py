@@ -5,7 +5,7 @@ bring() serves replication between primaries. confirm() serves a handoff, which 
 confirmed it, and so always requests the confirmation by ssync. If a peer serves no rsync module, ssync is used for the
 rest of the pass. If its rsync is busy, ssync is used for that transfer only.
 
-rsync copies only files. Packed objects go by push_packed(), or by ssync if the peer does not support that.
+rsync copies only files. Packed objects always go by ssync, as records if the peer supports them.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from functools import partial
 from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.objects.bulk_push import BulkResult, push_packed
+from objstore.replication.objects.bulk_push import BulkPush, BulkResult
 from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
 from objstore.replication.objects.rsync import RsyncPush
@@ -92,11 +92,9 @@ class ObjectTransfers:
         counts: Counter[str] = Counter()
         partition = self._partition(device, subject)
         found = self.inventories(device, partition, suffixes)
-        if self._packed(device, subject) is not None:
+        if (packed := self._packed(device, subject)) is not None:
             for batch in batches(found):
-                failure = self._rsync_files(node, device, subject, batch, counts)
-                failure = failure or self._run_ssync(node, device, subject, batch, counts).failure
-                if failure is not None:
+                if (failure := self._bring_both_forms(node, device, subject, packed, batch, counts)) is not None:
                     return TransferResult(counts, failure=failure)
             return TransferResult(counts)
         first = list(itertools.islice(batches(found, self.small.objects + 1), 1))
@@ -122,8 +120,10 @@ class ObjectTransfers:
         lacking = [replica for replica in batch if replica.hash_hex not in first.in_sync]
         if first.failure is not None or not lacking:
             return _delivered(counts, first.in_sync, first.failure)
-        if (failure := self._rsync_files(node, device, subject, lacking, counts)) is not None:
-            return TransferResult(counts, first.in_sync, failure)
+        if uses_rsync:
+            pushed = self._rsync_files(node, device, subject, self._by_form(device, subject, lacking)[1], counts)
+            if pushed is not None and pushed is not USE_SSYNC:
+                return TransferResult(counts, first.in_sync, pushed)
         # Sent objects are offered again, because only that response proves that they are readable and durable there.
         second = self._run_ssync(node, device, subject, lacking, counts, is_confirming=True)
         confirmed = first.in_sync | second.in_sync
@@ -136,8 +136,9 @@ class ObjectTransfers:
         self, node: ReplicaLocation, device: str, policy_index: int, partitions: Sequence[int]
     ) -> BulkResult:
         """Pushes the packed objects of these partitions that the peer lacks. Raises the same errors as bring()."""
-        source = self._source(device, SsyncPartition(policy_index, str(partitions[0])))
-        return push_packed(self.in_band, node, partitions, source)
+        subject = SsyncPartition(policy_index, str(partitions[0]))
+        packed = self._packed(device, subject)
+        return BulkResult() if packed is None else self._bulk(node, device, subject, packed).partitions(partitions)
 
     def inventories(
         self, device: str, partition: StoredPartition, suffixes: Sequence[str]
@@ -154,26 +155,52 @@ class ObjectTransfers:
         """Forgets which peers lack rsync, so that the next pass tries it again."""
         self._without_rsync.clear()
 
+    def _bring_both_forms(
+        self,
+        node: ReplicaLocation,
+        device: str,
+        subject: SsyncPartition,
+        packed: PackedObjects,
+        batch: Sequence[ObjectReplica],
+        counts: Counter[str],
+    ) -> NodeFailure | None:
+        records, files = self._by_form(device, subject, batch)
+        if records:
+            pushed = self._bulk(node, device, subject, packed).objects(records)
+            counts.update(pushed.counts)
+            if pushed.failure is not None:
+                return pushed.failure
+        if files and (failure := self._rsync_files(node, device, subject, files, counts)) is not USE_SSYNC:
+            return failure
+        return self._run_ssync(node, device, subject, files, counts).failure if files else None
+
+    def _by_form(
+        self, device: str, subject: SsyncPartition, replicas: Sequence[ObjectReplica]
+    ) -> tuple[Sequence[ObjectReplica], Sequence[ObjectReplica]]:
+        """Returns the objects that have records, and those that consist of files alone."""
+        if (packed := self._packed(device, subject)) is None:
+            return (), replicas
+        pairs = [(subject.partition, replica.hash_hex) for replica in replicas]
+        found = {hash_hex for _, hash_hex in self.threads.run(device, packed.in_storage_order, pairs)}
+        files = [each for each in replicas if each.hash_hex not in found]
+        return [each for each in replicas if each.hash_hex in found], files
+
     def _rsync_files(
         self,
         node: ReplicaLocation,
         device: str,
         subject: SsyncPartition,
-        replicas: Sequence[ObjectReplica],
+        files: Sequence[ObjectReplica],
         counts: Counter[str],
     ) -> NodeFailure | None:
-        """Copies the objects that are files by rsync, if it is available and worthwhile. An ssync must follow."""
-        partition, packed = self._partition(device, subject), self._packed(device, subject)
-        if not self._uses_rsync(node, partition):
-            return None
-        if packed is not None:
-            pairs = [(subject.partition, replica.hash_hex) for replica in replicas]
-            left_out = {hash_hex for _, hash_hex in self.threads.run(device, packed.in_storage_order, pairs)}
-            replicas = [replica for replica in replicas if replica.hash_hex not in left_out]
-        if self._is_small(device, partition, replicas):
-            return None
-        pushed = self._push(node, device, subject, sorted({replica.hash_hex[-3:] for replica in replicas}), counts)
-        return None if pushed is USE_SSYNC else pushed
+        """Works like _push(), but also returns USE_SSYNC if rsync is not used or the transfer is small."""
+        partition = self._partition(device, subject)
+        if not self._uses_rsync(node, partition) or self._is_small(device, partition, files):
+            return USE_SSYNC
+        return self._push(node, device, subject, sorted({replica.hash_hex[-3:] for replica in files}), counts)
+
+    def _bulk(self, node: ReplicaLocation, device: str, subject: SsyncPartition, packed: PackedObjects) -> BulkPush:
+        return BulkPush(self.in_band, node, self._source(device, subject), packed, self.clock, self.sleep)
 
     def _packed(self, device: str, subject: SsyncPartition) -> PackedObjects | None:
         return self.engines[subject.policy_index].packed(device, subject.policy_index)

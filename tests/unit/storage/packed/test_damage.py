@@ -68,7 +68,7 @@ def edit_index(root, statement):
 
 def summary(engine):
     token = engine.change_tokens("sda", 0, [0], NOW)
-    return token, engine.packed("sda", 0).digest("0"), engine.hashes("sda", 0, "0")
+    return token, next(engine.packed("sda", 0).digests([0])), engine.hashes("sda", 0, "0")
 
 
 @pytest.mark.parametrize(

@@ -122,10 +122,10 @@ def test_digests_depend_on_the_objects_but_not_on_their_history(engine, start, t
     for each in (engine, other):
         fill(each)
     remove_index(tmp_path)
-    digest = start().packed("sda", 0).digest("0")
-    assert digest == other.packed("sda", 0).digest("0")
+    digest = next(start().packed("sda", 0).digests([0]))
+    assert digest == next(other.packed("sda", 0).digests([0]))
     other.post(address("small"), ts(NOW + 5), {}, None)
-    assert digest != other.packed("sda", 0).digest("0")
+    assert digest != next(other.packed("sda", 0).digests([0]))
 
 
 def test_another_process_reads_both_forms_without_a_lock(engine, tmp_path):

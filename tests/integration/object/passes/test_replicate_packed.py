@@ -1,0 +1,321 @@
+"""The replication of packed objects over real sockets: in bulk between packing drives, and by SSYNC with all others."""
+
+import shutil
+import time
+from hashlib import md5
+
+import pytest
+
+from objstore.config.cluster import load_cluster
+from objstore.core.timestamp import Timestamp
+from objstore.object.passes.local_rings import ObjectRings
+from objstore.object.passes.replicate.transfer import SmallTransferLimits
+from objstore.replication.objects import bulk_push
+from objstore.replication.objects.rsync import RsyncPush, RsyncResult
+from objstore.ring.part_powers import part_powers
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk import change_tokens
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.packed.log import Transaction
+from objstore.wire.consistency import backfill
+from objstore.wire.replication import records, summaries
+from objstore.wire.replication.change_tokens import CONTENT_TYPE as TOKENS
+from tests.support.packed import LARGE
+from tests.support.replication import RECENT, Copies, make_replicator, run_pass
+from tests.support.storage_nodes import StorageNodes
+
+PACKED, UNPACKING, FILES = "egg:objstore#packed", "egg:objstore#unpacking", "egg:swift#replication.fs"
+NAME = "/AUTH_r/c/o"
+NAMES = [f"/AUTH_r/c/{number}" for number in range(60)]
+
+
+class PackedCopies(Copies):
+    """Direct access to drives whose nodes may use different engines."""
+
+    def __init__(self, nodes):
+        super().__init__(nodes)
+        self._modules = dict.fromkeys(range(4), PACKED)
+        self._engines = {}
+
+    def switch(self, node, module):
+        """Restarts a node with another engine, which the replicators created until the next call use too."""
+        self._configure(module)
+        self._modules[node] = module
+        self._engines.pop(node, None)
+        self.nodes.stop(node)
+        self.nodes.start(node)
+
+    def engine(self, node):
+        if node not in self._engines:
+            cluster = self._configure(self._modules[node])
+            powers = part_powers(cluster.swift_dir, cluster.policies)
+            devices = Devices(self.nodes.device_root(node), False)
+            context = EngineContext(devices, cluster.secrets, SystemClock(), Fs(), part_power=powers)
+            self._engines[node] = engines_for(cluster.policies, context)[0]
+        return self._engines[node]
+
+    def replicator(self, node, **options):
+        self._configure(self._modules[node])
+        return make_replicator(self.nodes, node, **options)
+
+    def live(self, node, name):
+        return self.engine(node).live(self.address(name, node)).names
+
+    def on(self, node):
+        return [name for name in NAMES if node in self.primaries(name)]
+
+    def _configure(self, module):
+        path = self.nodes.directory / "swift.conf"
+        text = path.read_text()
+        path.write_text(text.replace(next(each for each in (PACKED, UNPACKING, FILES) if each in text), module))
+        return load_cluster(self.nodes.directory)
+
+
+@pytest.fixture
+def nodes(tmp_path, monkeypatch):
+    monkeypatch.setattr(change_tokens, "STABLE_AFTER_S", 0.0)
+    with StorageNodes(tmp_path, engine=PACKED) as running:
+        yield running
+
+
+@pytest.fixture
+def copies(nodes):
+    return PackedCopies(nodes)
+
+
+@pytest.fixture
+def commits(monkeypatch):
+    """The number of records of each transaction, which takes one sync."""
+    sizes, commit = [], Transaction.commit
+
+    def counting(self):
+        sizes.append(len(self._parts))
+        commit(self)
+
+    monkeypatch.setattr(Transaction, "commit", counting)
+    return sizes
+
+
+def kinds(nodes):
+    """The content types of the REPLICATE requests."""
+    return {environ.get("CONTENT_TYPE") or None for environ in nodes.asked("object", "REPLICATE")}
+
+
+def clean_pass(replicator):
+    counts = run_pass(replicator)
+    assert not counts.get("failures"), counts
+    return counts
+
+
+def vary(copies, node, names):
+    """Stores objects of every kind on one node."""
+    for number, name in enumerate(names):
+        copies.put(node, name, LARGE if number % 7 == 3 else name.encode(), x_object_meta_color="gr\xc3\xbcn")
+        if number % 3 == 0:
+            copies.post(node, name, RECENT + 1, x_object_meta_color="red")
+        if number % 5 == 0:
+            typed_at = Timestamp.from_seconds(RECENT + 2)
+            copies.engine(node).post(copies.address(name, node), typed_at, {"content-type": "a/b"}, typed_at)
+        if number % 4 == 1:
+            copies.delete(node, name, RECENT + 3)
+
+
+def state(copies, node, name):
+    found = copies.read(node, name)
+    return copies.live(node, name), found and (found[0], dict(found[1]))
+
+
+def test_many_partitions_reach_each_peer_in_one_session_and_one_sync(nodes, copies, commits):
+    for name in copies.on(0):
+        copies.put(0, name)
+    commits.clear()
+    counts = clean_pass(copies.replicator(0))
+    assert all(copies.read(node, name)[0] == b"hello" for name in copies.on(0) for node in copies.primaries(name))
+    assert len(nodes.asked("object", "SSYNC")) == len(commits) == 3
+    assert sum(commits) == counts["objects"] == 2 * len(copies.on(0))
+    assert kinds(nodes) == {summaries.PACKED_CONTENT_TYPE}
+
+
+@pytest.mark.parametrize(
+    "sender, receiver",
+    [(PACKED, PACKED), (PACKED, FILES), (FILES, PACKED), (PACKED, UNPACKING), (UNPACKING, PACKED)],
+)
+def test_nodes_converge_whatever_their_engines_and_then_only_check_tokens(nodes, copies, sender, receiver):
+    names = [*copies.on(0)[:16], *(name for name in ("/AUTH_r/c/grüße/ 1", "/AUTH_r/c/ü%41", "/AUTH_r/ü/\x1f"))]
+    names = [name for name in names if 0 in copies.primaries(name)]
+    if sender == FILES:
+        copies.switch(0, FILES)
+    vary(copies, 0, names)
+    copies.switch(0, sender)
+    copies.switch(1, receiver)
+    replicator = copies.replicator(0)
+    clean_pass(replicator)
+    for name in names:
+        assert all(state(copies, node, name) == state(copies, 0, name) for node in copies.primaries(name)), name
+    assert (nodes.device_root(1) / "sd1" / "objects" / "packed").exists() == (receiver == PACKED)
+    for _ in range(2):
+        clean_pass(replicator)
+    nodes.seen.clear()
+    clean_pass(replicator)
+    assert kinds(nodes) == {TOKENS} and not nodes.asked("object", "SSYNC")
+
+
+def test_a_server_without_extensions_gets_suffix_hashes_and_subrequests(nodes, copies):
+    app = nodes.server(1, "object").app
+
+    def plain(environ, start_response):
+        for key in [key for key in environ if key == "CONTENT_TYPE" or "OBJSTORE" in key]:
+            del environ[key]
+        return app(environ, start_response)
+
+    nodes.replace(1, "object", plain)
+    names = [name for name in copies.on(0) if name in copies.on(1)][:8]
+    vary(copies, 0, names)
+    clean_pass(copies.replicator(0))
+    assert all(state(copies, 1, name) == state(copies, 0, name) for name in names)
+
+
+def test_newer_versions_on_the_peer_are_kept(copies):
+    first, second, third = copies.primaries(NAME)
+    copies.put(first, NAME)
+    copies.put(second, NAME, b"newer", RECENT + 1)
+    copies.delete(third, NAME, RECENT + 2)
+    assert not clean_pass(copies.replicator(first)).get("objects")
+    assert (copies.read(second, NAME)[0], copies.read(third, NAME)) == (b"newer", None)
+
+
+def test_an_expired_tombstone_is_not_sent_back_to_a_replica_that_has_reclaimed_it(copies):
+    first, second, _ = copies.primaries(NAME)
+    copies.delete(first, NAME, RECENT - 700_000)
+    pushed = copies.replicator(first).deliverer.push_packed(
+        next(node for node in copies.ring.primaries(copies.partition(NAME)) if node.id == second),
+        f"sd{first}", 0, [copies.partition(NAME)],
+    )  # fmt: skip
+    assert pushed.complete and not copies.live(second, NAME)
+
+
+@pytest.mark.parametrize("arrives", [True, False], ids=["in flight", "missed"])
+def test_a_recent_write_is_sent_only_if_it_does_not_arrive_by_itself(monkeypatch, copies, arrives):
+    monkeypatch.setattr(bulk_push, "SETTLE_S", 60.0)
+    first, second, third = copies.primaries(NAME)
+    now_s = float(int(time.time()))
+    for node in (first, third):
+        copies.put(node, NAME, at=now_s)
+    replicator = copies.replicator(first)
+    replicator.deliverer.sleep = lambda seconds: arrives and copies.put(second, NAME, at=now_s)
+    assert clean_pass(replicator)["objects"] == (0 if arrives else 1)
+    assert copies.live(second, NAME) == copies.live(first, NAME)
+
+
+def test_a_handoff_sends_in_bulk_and_removes_with_one_sync_for_each_partition(copies, commits):
+    names = [name for name in NAMES if 0 not in copies.primaries(name)]
+    for name in names:
+        copies.put(0, name)
+    commits.clear()
+    assert clean_pass(copies.replicator(0))["remove"] == len(names)
+    assert all(copies.read(node, name) for name in names for node in copies.primaries(name))
+    assert not copies.engine(0).partitions("sd0", 0)
+    assert len(commits) == 3 + len({copies.partition(name) for name in names})
+
+
+def test_a_handoff_keeps_its_objects_until_every_primary_has_them(nodes, copies):
+    handoff, refusing = copies.handoff(NAME), copies.primaries(NAME)[0]
+    copies.put(handoff, NAME)
+    nodes.refuses = lambda kind, node, environ: node == refusing
+    assert run_pass(copies.replicator(handoff))["failures"]
+    assert copies.read(handoff, NAME)
+
+
+def test_a_handoff_stands_in_for_an_unavailable_drive(nodes, copies):
+    away, sender, _ = copies.primaries(NAME)
+    copies.put(sender, NAME)
+    nodes.unplug(away)
+    run_pass(copies.replicator(sender))
+    assert copies.read(copies.handoff(NAME), NAME)
+    assert all(records.HEADER.upper().replace("-", "_") in str(each) for each in nodes.asked("object", "SSYNC"))
+
+
+def test_a_peer_that_fails_costs_one_failure_and_is_compared_again(nodes, copies):
+    for name in copies.on(0):
+        copies.put(0, name)
+    replicator = copies.replicator(0)
+    nodes.refuses = lambda kind, node, environ: node == 1
+    assert run_pass(replicator)["failures"] == 1
+    nodes.refuses = lambda kind, node, environ: False
+    clean_pass(replicator)
+    assert all(copies.read(node, name) for name in copies.on(0) for node in copies.primaries(name))
+
+
+def damage(nodes, node, body):
+    (volume,) = (nodes.device_root(node) / f"sd{node}" / "objects" / "packed").glob("*.v1")
+    with volume.open("r+b") as file:
+        file.seek(file.read().index(body))
+        file.write(b"?")
+
+
+def test_a_damaged_record_is_not_sent_and_costs_the_others_nothing(nodes, copies):
+    damaged, *others = copies.on(0)
+    for name in copies.on(0):
+        copies.put(0, name, md5(name.encode()).digest())
+    damage(nodes, 0, md5(damaged.encode()).digest())
+    run_pass(copies.replicator(0))
+    assert not any(copies.live(node, damaged) for node in copies.primaries(damaged))
+    assert all(copies.read(node, name) for name in others for node in copies.primaries(name))
+
+
+def test_a_damaged_record_that_a_read_finds_is_restored_from_a_replica(nodes, copies):
+    first, second, _ = copies.primaries(NAME)
+    for node in copies.primaries(NAME):
+        copies.put(node, NAME, b"precious")
+    replicator = copies.replicator(second)
+    clean_pass(replicator)
+    damage(nodes, first, b"precious")
+    node = next(node for node in copies.ring.primaries(copies.partition(NAME)) if node.id == first)
+    assert replicator.calls.client.request(node, "GET", f"/{copies.partition(NAME)}{NAME}", []).status == 404
+    clean_pass(replicator)
+    assert copies.read(first, NAME)[0] == b"precious"
+
+
+def test_a_backfill_brings_everything_and_confirms_every_partition(nodes, copies, commits):
+    names = [name for name in copies.on(0) if name in copies.on(1)]
+    vary(copies, 0, names)
+    commits.clear()
+    ring = ObjectRings(nodes.directory, copies.cluster.policies).seen[0]
+    shared = [each for each in range(16) if {0, 1} <= set(copies.primaries_of(each))]
+    source = next(node for node in ring.primaries(shared[0]) if node.id == 0)
+    reply = copies.replicator(1).calls.catch_up(source, 0, shared[0], backfill.headers_of(1), backfill.encode(shared))
+    assert backfill.confirmed(shared, reply.headers, reply.body) == set(shared)
+    assert all(state(copies, 1, name) == state(copies, 0, name) for name in names)
+    assert sum(size > 0 for size in commits) == 1
+
+
+@pytest.mark.parametrize("is_handoff", [False, True])
+def test_files_go_by_rsync_and_packed_objects_beside_them_as_records(nodes, copies, is_handoff):
+    names = [f"/AUTH_r/c/{number}" for number in range(200)]
+    large, small, replaced = [name for name in names if copies.partition(name) == copies.partition(names[0])][:3]
+    start = copies.handoff(large) if is_handoff else copies.primaries(large)[0]
+    for node in copies.primaries(large):
+        copies.put(node, replaced, at=RECENT - 1)
+    for name in (large, small, replaced):
+        copies.put(start, name, b"small" if name == small else LARGE)
+    sent = set()
+
+    class Copying(RsyncPush):
+        def run(self, command, partition_path, cancelled):
+            *suffixes, target = command[command.index("--") + 1 :]
+            _, device, below = target.split("/", 2)
+            for suffix in suffixes:
+                there = nodes.device_root(int(device[2:])) / device / below / suffix
+                shutil.copytree(f"{partition_path}/{suffix}", there, dirs_exist_ok=True)
+            sent.update(suffixes)
+            return RsyncResult(len(suffixes))
+
+    replicator = copies.replicator(start, rsync=Copying("{ip}::object"))
+    replicator.deliverer.small = SmallTransferLimits(0, 0)
+    counts = clean_pass(replicator)
+    assert sent == {copies.address(name, start).suffix for name in (large, replaced)}
+    assert counts["objects"] == counts["rsync"] == (3 if is_handoff else 2)
+    for node in copies.primaries(large):
+        assert [copies.read(node, name)[0] for name in (large, small, replaced)] == [LARGE, b"small", LARGE]
