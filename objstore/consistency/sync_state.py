@@ -16,15 +16,19 @@ A marker is random. The record in recon_cache_path is kept off the drive, so it 
 the recorded file, it was emptied, and if it has a different file, it was restored from a copy. Without a record, the
 drive's own file is trusted. A drive with none of these files is untracked and counts as in sync. Other releases and
 Swift ignore these files.
+
+An engine that has lost data replaces the drive's file with an empty one, under a lock on the directory.
 """
 
 from __future__ import annotations
 
+import errno
 import os
 import secrets
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from objstore.core.errors import LockTimeout
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
 
@@ -35,6 +39,7 @@ REMEMBERED_S = 604_800.0
 STALE_PARTITIONS = "without_vote"
 """The name of the replicator's counter of partitions that are still stale after a pass."""
 _MARK_BYTES = 8
+_LOCK_TIMEOUT_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,13 +109,35 @@ class SyncStateStore:
             return self._read(drive)
         return known[1]
 
-    def write(self, fs: Fs, drive: str, ballot: SyncState) -> SyncState:
-        """Writes the state durably and returns it with its new marker. Blocks. Raises OSError."""
+    def version(self, drive: str) -> _File:
+        """Returns a value that changes whenever the drive's file is replaced."""
+        try:
+            found = os.stat(self._path(drive))
+        except OSError:
+            return 0, 0
+        return found.st_ino, found.st_mtime_ns
+
+    def write(self, fs: Fs, drive: str, ballot: SyncState, replacing: _File | None = None) -> SyncState:
+        """Writes the state durably and returns it with its new marker. Blocks. Raises OSError.
+
+        replacing: The version() from before the caller read the state. The write fails if the file has changed since,
+            because it would otherwise declare a drive in sync that has just become stale.
+        """
+        directory = os.path.dirname(self._path(drive))
+        fs.make_directories(directory)
+        try:
+            with fs.lock_directory(directory, _LOCK_TIMEOUT_S):
+                if replacing not in (None, self.version(drive)):
+                    raise OSError(errno.EAGAIN, "the sync state has changed meanwhile", self._path(drive))
+                return self._write(fs, drive, ballot)
+        except LockTimeout as error:
+            raise OSError(errno.EAGAIN, str(error), directory) from None
+
+    def _write(self, fs: Fs, drive: str, ballot: SyncState) -> SyncState:
         ballot = replace(ballot, mark=secrets.token_hex(_MARK_BYTES), written_s=self._clock.now().seconds)
         head = f"{ballot.mark} {ballot.count} {ballot.written_s:.0f}"
         text = f"{head}\n{' '.join(sorted(ballot.partitions, key=int))}\n"
         path = self._path(drive)
-        fs.make_directories(os.path.dirname(path))
         fd, temporary = fs.open_temporary(os.path.dirname(path), prefix=f".{self._datadir}.")
         try:
             try:

@@ -90,11 +90,11 @@ class Backfill:
             self._leaving[own] = frozenset(str(each) for each, move in ring.moves.items() if move.source == own)
             self._second_round[own] = {each for each, move in ring.moves.items() if move.destination == own}
         kept = assigned | self._leaving[own] if self._leaving[own] else assigned
-        known = self._votes.ballot(drive)
+        version, known = self._votes.version(drive), self._votes.ballot(drive)
         # A drive without a sync state has so far counted as in sync for every partition, and continues to.
         has = kept if known is None else known.under(ring.partition_count) & kept
         if known is None or has != known.partitions or not self._is_fresh(known) or self._votes.lacks_record(drive):
-            known = self._votes.write(self._fs, drive, SyncState(has, ring.partition_count))
+            known = self._votes.write(self._fs, drive, SyncState(has, ring.partition_count), version)
         if not has >= assigned:
             return StalePartitions(ring, own, known.mark, sorted(map(int, assigned - has)))
         if self._second_round[own]:
@@ -116,7 +116,7 @@ class Backfill:
         mark = lacking.mark
         for batch in _batches(lacking.partitions):
             confirmed = self._fetched(lacking, batch)
-            known = on_drive(self._votes.ballot, drive)
+            version, known = on_drive(self._votes.version, drive), on_drive(self._votes.ballot, drive)
             if known is None or known.mark != mark:
                 break  # The drive has been replaced, and the data went to its predecessor.
             if confirmed:
@@ -125,6 +125,7 @@ class Backfill:
                     self._fs,
                     drive,
                     replace(known, partitions=known.partitions | set(map(str, confirmed))),
+                    version,
                 ).mark
                 self._in_sync_since_s[lacking.own] = self._clock.monotonic()
             left -= len(confirmed)

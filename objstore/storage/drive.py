@@ -26,6 +26,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 
 PACKED = "packed"
+SYNC_STATES = "votes"
 _SLOT = ".lock"
 
 
@@ -49,7 +50,7 @@ class DriveDirectories(NamedTuple):
 
     def sync_state(self, policy_index: int) -> str:
         """Returns the file that consistency/sync_state.py keeps. While it is empty, no partition is in sync."""
-        return f"{self.path}/votes/{policy_directory('objects', policy_index)}"
+        return f"{self.path}/{SYNC_STATES}/{policy_directory('objects', policy_index)}"
 
     def temporary(self, policy_index: int) -> str:
         return f"{self.path}/{policy_directory('tmp', policy_index)}"

@@ -15,6 +15,7 @@ from objstore.core.policy import FILE_ENGINE, MEMORY_ENGINE, PACKED_ENGINE, UNPA
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.idle_files import IDLE_S
 from objstore.storage.engine import CachedReader, Engine, Engines, WriteSettings
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.local_reader import CachedFileReader
@@ -87,6 +88,7 @@ def _packed_engine(context: EngineContext, *, is_packing: bool = True) -> Engine
         reserve=context.reserve,
         reclaim_age_s=context.reclaim_age_s,
         settings=context.writes,
+        idle_s=IDLE_S,
     )
 
 

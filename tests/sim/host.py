@@ -362,7 +362,9 @@ def _install_threads() -> None:
     green.ThreadPool.start = start
     green.ThreadPool.start_holding = start_holding
 
-    from objstore.runtime.disk import drive_health
+    from objstore.runtime.disk import drive_health, idle_files
+
+    idle_files.start_watch = partial(_spawned, idle_files.watch)
 
     # Circuit breakers belong to a process, and here all processes would share them.
     drive_health.DriveBreakers.find = lambda drives, path: None

@@ -203,8 +203,10 @@ class _Rebuilt:
         return found
 
     def _file(self, number: int, path: str) -> None:
-        content = self._content(number)
-        if content is not None:
+        if number in self._made:
+            os.link(self._made[number], path)
+        elif (content := self._content(number)) is not None:
+            self._made[number] = path
             content.write(path)
 
     def _content(self, number: int) -> Content | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
@@ -46,12 +47,12 @@ def make_memory_engine(root: Path, clock: SimClock | None = None) -> MemoryEngin
 
 
 def make_packed_engine(
-    root: Path, clock: SimClock | None = None, fs: Fs | None = None, *, power: int | None = 0, is_packing: bool = True
+    root: Path, clock: SimClock | None = None, fs: Fs | None = None, *, power: int | None = 0, **options: Any
 ) -> PackedEngine:
     """With the default partition power, every object belongs in partition "0"."""
     (root / "sda").mkdir(parents=True, exist_ok=True)
     devices = Devices(root, mount_check=False)
-    return PackedEngine(devices, SECRETS, clock or SimClock(), lambda index: power, fs=fs, is_packing=is_packing)
+    return PackedEngine(devices, SECRETS, clock or SimClock(), lambda index: power, fs=fs, **options)
 
 
 def outbox_of(engine: DiskEngine | MemoryEngine | PackedEngine) -> Outbox:

@@ -16,8 +16,8 @@ import os
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
 
 from objstore.core.errors import LockTimeout
 
@@ -346,6 +346,16 @@ class Fs:
         acquires the lock of an unlinked file tries again with the file that is now at the path.
         """
         return _Lock(self, path, timeout_s)
+
+    @contextmanager
+    def lock_directory(self, path: str, timeout_s: float) -> Iterator[None]:
+        """Holds flock(LOCK_EX) on a directory itself, which needs no lock file. Raises LockTimeout."""
+        fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            self.acquire(fd, path, timeout_s)
+            yield
+        finally:
+            os.close(fd)
 
     def acquire(self, fd: int, path: str, timeout_s: float) -> None:
         """Takes flock(LOCK_EX) on an open file, until release() is called or the file is closed. Raises LockTimeout."""

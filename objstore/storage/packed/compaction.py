@@ -27,6 +27,7 @@ from zlib import crc32
 
 from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import TICKS_PER_SECOND
+from objstore.storage.packed.head import witness_path
 from objstore.storage.packed.index import Index, IndexDamaged
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.records import (
@@ -101,7 +102,9 @@ class Compaction(NamedTuple):
             checkpoint, replaced = view.index.progress().checkpoint, view.index.replaced(STEP_RECORDS)
             dead_bytes = view.index.dead_bytes()
         if replaced:
-            self._erase(view, replaced)
+            # Another process may have merged since, and an outdated tail would show its dead records as live.
+            if self.log.view() is view:
+                self._erase(view, replaced)
             return True
         is_retired = self.is_retiring and not view.partitions(0)
         victims = self._victims(view, dead_bytes, is_retired)
@@ -248,5 +251,8 @@ class Compaction(NamedTuple):
             if transaction.view.head.end & OFFSET_MASK or len(read_manifest(fs, directory) or ()) != 1:
                 return
             shutil.rmtree(removed, ignore_errors=True)
+            # The witness goes first, or the log would appear to be lost.
+            fs.unlink(witness_path(directory))
+            fs.sync_directory(os.path.dirname(witness_path(directory)))
             fs.rename_durable(directory, removed)
             shutil.rmtree(removed)

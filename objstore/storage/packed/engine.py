@@ -46,6 +46,7 @@ class PackedEngine:
     is_packing: Whether small objects belong in the log. If not, the engine still reads it, but writes files.
     reserve: The free space that uploads may not use.
     reclaim_age_s: How long tombstones are kept.
+    idle_s: The time without use after which a log's files are closed, or None to keep them open.
     """
 
     def __init__(
@@ -60,6 +61,7 @@ class PackedEngine:
         reserve: Reserve = NO_RESERVE,
         reclaim_age_s: float = RECLAIM_AGE_S,
         settings: WriteSettings | None = None,
+        idle_s: float | None = None,
     ) -> None:
         self.devices = devices
         self.fs = fs or Fs()
@@ -68,6 +70,7 @@ class PackedEngine:
         self._part_power = part_power
         self._is_packing = is_packing
         self._reclaim_age_s = reclaim_age_s
+        self._idle_s = idle_s
         self._files = DiskEngine(
             devices,
             secrets,
@@ -241,7 +244,7 @@ class PackedEngine:
         known = self._drives.get((device, policy_index))
         if known is None:
             layout = DeviceLayout(path)
-            log = Log(self.fs, self._clock, layout, policy_index, partial(self._part_power, policy_index))
+            log = Log(self.fs, self._clock, layout, policy_index, partial(self._part_power, policy_index), self._idle_s)
             drive = PolicyDrive(device, policy_index, layout, log, self._files, self._secrets, self._is_packing)
             known = self._drives.setdefault((device, policy_index), (drive, GroupCommit(drive)))
         return known[0]

@@ -21,14 +21,15 @@ from zlib import crc32
 from objstore.core.errors import DeviceUnavailable, LockTimeout
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.idle_files import IdleFiles
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import records
-from objstore.storage.packed.head import HEAD, Head
+from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged
 from objstore.storage.packed.records import FIELDS, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
 from objstore.storage.packed.recovery import Recovery
 from objstore.storage.packed.rows import ENTRY, OFFSET_BITS, OFFSET_MASK, applied
-from objstore.storage.packed.view import LogView, Outdated
+from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, Scanned, UnknownVersion, Volume, read_manifest, write_manifest
 
 LOCK, RESERVE = ".lock", "reserve"
@@ -55,10 +56,17 @@ class Log:
     """One log, which need not exist. Its methods raise OSError, LockTimeout or DeviceUnavailable.
 
     power: Returns the partition power of the policy's ring, or None without a ring.
+    idle_s: The time without use after which the log's files are closed, or None to keep them open.
     """
 
     def __init__(
-        self, fs: Fs, clock: Clock, drive: DriveDirectories, policy_index: int, power: Callable[[], int | None]
+        self,
+        fs: Fs,
+        clock: Clock,
+        drive: DriveDirectories,
+        policy_index: int,
+        power: Callable[[], int | None],
+        idle_s: float | None = None,
     ) -> None:
         self.fs = fs
         self.clock = clock
@@ -66,22 +74,23 @@ class Log:
         self.power = power
         self._drive = drive
         self._policy_index = policy_index
-        self._view: LogView | None = None
-        self._appender: tuple[Volume, Descriptor, int] | None = None
+        self._view = IdleFiles[LogView](idle_s, self._keep_closed)
+        self._closed: ClosedView | None = None
         self._losses = 0
-        self._stale_marker = 0
+        self._stale_marker = (0, 0)
         self._checked_s = self._merge_failed_s = float("-inf")
 
     def view(self) -> LogView | None:
         """Returns a current view, or None if the drive has no log."""
-        view = self._view
+        view = self._view.get()
         if view is not None:
             try:
                 view.refresh()
                 return view
             except Outdated:
                 pass
-        if not self._exists():
+        if not has_log(self.directory):
+            self._view.set(None)
             return None
         losses = self._losses
         with self._locked():
@@ -118,10 +127,10 @@ class Log:
                 if not self._is_appendable(view):
                     raise OSError(errno.EIO, "the last volume changes out of band", self.directory)
             self._refuse_after_loss(losses)
-            assert self._appender is not None
-            if view.head.end & OFFSET_MASK >= self._appender[2]:
+            assert view.appender is not None
+            if view.head.end & OFFSET_MASK >= view.appender[2]:
                 self._switch_volume(view)
-            return Transaction(self, lock, view, *self._appender[:2])
+            return Transaction(self, lock, view, *view.appender[:2])
         except BaseException:
             lock.__exit__(None, None, None)
             raise
@@ -189,17 +198,12 @@ class Log:
         """Frees the reserved space. Returns False if there was none."""
         return self.fs.unlink(f"{self.directory}/{RESERVE}")
 
-    def _exists(self) -> bool:
-        try:
-            os.stat(self.directory)
-        except (FileNotFoundError, NotADirectoryError):
-            self._view = self._appender = None
-            return False
-        return True
+    def _keep_closed(self, view: LogView) -> None:
+        self._closed = view.closed()
 
     def _lock(self) -> AbstractContextManager[object]:
         """Returns the lock, which has been entered. During a rebuild, no thread waits for it."""
-        is_rebuilding = self._view is None and self._is_rebuilding()
+        is_rebuilding = self._view.get() is None and self._is_rebuilding()
         for is_retry in (False, True):
             lock = self.fs.lock(f"{self.directory}/{LOCK}", 0.0 if is_rebuilding else LOCK_TIMEOUT_S)
             try:
@@ -224,7 +228,7 @@ class Log:
         return head is not None and head.is_rebuilding and head.checkpoint & OFFSET_MASK != 0
 
     def _current(self) -> LogView:
-        view = self._view
+        view = self._view.get()
         if view is None:
             return self._recover()
         try:
@@ -236,15 +240,19 @@ class Log:
             return self._recover(must_rebuild=is_same_index and (error.is_damaged or view.index.is_damaged))
 
     def _recover(self, *, must_rebuild: bool = False) -> LogView:
-        self._view = self._appender = None
+        self._view.set(None)
+        closed, self._closed = self._closed, None
+        known_head = None if closed is None else closed.identity
         for _ in range(_ATTEMPTS):
-            recovery = Recovery(self.fs, self._drive, self._policy_index, self.power() or 0, self.clock.monotonic())
+            power, now_s = self.power() or 0, self.clock.monotonic()
+            recovery = Recovery(self.fs, self._drive, self._policy_index, power, now_s, known_head)
             try:
                 head_file = recovery.run(must_rebuild=must_rebuild)
                 if head_file is None:
                     raise Rebuilding(self.device)
                 self._count_loss()
-                view = self._view = LogView.open(self.fs, self.directory, head_file)
+                view = LogView.open(self.fs, self.directory, head_file, closed)
+                self._view.set(view)
                 return view
             except (Outdated, IndexDamaged):
                 must_rebuild = True
@@ -260,8 +268,8 @@ class Log:
         """Notices that the recovery of any process has marked the drive as stale."""
         with suppress(FileNotFoundError):
             marker = os.stat(self._drive.sync_state(self._policy_index))
-            if not marker.st_size and marker.st_mtime_ns != self._stale_marker:
-                self._losses, self._stale_marker = self._losses + 1, marker.st_mtime_ns
+            if not marker.st_size and (marker.st_ino, marker.st_mtime_ns) != self._stale_marker:
+                self._losses, self._stale_marker = self._losses + 1, (marker.st_ino, marker.st_mtime_ns)
 
     def _refuse_after_loss(self, losses_before: int) -> None:
         """Fails a call during which the drive became stale, because its caller has already found it to be in sync."""
@@ -270,7 +278,7 @@ class Log:
 
     def _is_complete(self, view: LogView) -> bool:
         head, volumes = view.head, read_manifest(self.fs, self.directory)
-        if not volumes:
+        if not volumes or not os.access(witness_path(self.directory), os.F_OK):
             return False
         try:
             for number, volume in volumes.items():
@@ -287,13 +295,13 @@ class Log:
         """Opens the last volume if necessary, and returns whether it ends where the head says."""
         end = view.head.end
         volume = view.volumes[end >> OFFSET_BITS]
-        if self._appender is None or self._appender[0].salt != volume.salt:
+        if view.appender is None or view.appender[0].salt != volume.salt:
             path = f"{self.directory}/{volume.name}"
             if not os.path.exists(path):
                 return False
             limit = min(VOLUME_BYTES_MAX, max(VOLUME_BYTES_MIN, sum(each.size for each in view.volumes.values()) // 16))
-            self._appender = volume, Descriptor(self.fs.open_append(path)), limit
-        status = os.fstat(self._appender[1].fd)
+            view.appender = volume, Descriptor(self.fs.open_append(path)), limit
+        status = os.fstat(view.appender[1].fd)
         return status.st_nlink > 0 and status.st_size == end & OFFSET_MASK
 
     def _switch_volume(self, view: LogView) -> None:
@@ -314,7 +322,7 @@ class Log:
             if not self._is_appendable(view):
                 raise OSError(errno.EIO, "a new volume has changed out of band", self.directory)
         except OSError:
-            self._view = None
+            self._view.set(None)
             raise
         self.keep_reserve(view)
 

@@ -6,8 +6,10 @@ only compares the sizes of the volumes with the manifest and the head.
     finding                                               action
     valid records after the head's end                    They are synced and adopted.
     an incomplete record at the very end                  It is cut off. It was never acknowledged.
-    no usable head or index                               The index is rebuilt.
-    a lost or truncated volume, or an unreadable header   The drive becomes stale, and the index is rebuilt.
+    no head, but its witness (head.py)                    The witness becomes the head.
+    no usable index                                       The index is rebuilt.
+    a lost or truncated volume, an unreadable header or   The drive becomes stale, and the index is rebuilt.
+    head, or a head that its witness contradicts
 
 The last case may have lost acknowledged writes of unknown objects, so the drive must not count in quorums until the
 other replicas have backfilled it (consistency/sync_state.py). It is marked before the evidence is removed.
@@ -25,7 +27,7 @@ from dataclasses import dataclass
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import index as indexes
-from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head
+from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged, index_path
 from objstore.storage.packed.records import FILLER, HEADER_BYTES, KEEP, filler, is_complete
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
@@ -46,6 +48,9 @@ STEP_RECORDS = 32_768
 STEP_BYTES = 256 << 20
 """The limits of one step of a rebuild, which a client's request may have to wait for."""
 _EVIDENCE_BYTES_MAX = 1 << 20
+_SYNC_STATE_LOCK_S = 10.0
+_EMPTY_END = 1 << OFFSET_BITS
+"""The end of a log that has never had a record."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +59,7 @@ class Recovery:
 
     power: The partition power, for which a new index notes the changes of partitions.
     now_s: The monotonic time.
+    known_head: The identity (view.py) of the head that this process has used before, if any.
     """
 
     fs: Fs
@@ -61,6 +67,7 @@ class Recovery:
     policy_index: int
     power: int
     now_s: float
+    known_head: tuple[int, int] | None = None
 
     @property
     def _directory(self) -> str:
@@ -73,7 +80,12 @@ class Recovery:
         """
         head_file = self._open_head()
         head = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
+        if contradicts_witness(self.fs, self._directory, head_file.fd):
+            self._mark_stale()
+            must_rebuild = True
         volumes, is_as_listed = self._reconcile_volumes(head)
+        if head is not None:
+            self._link_witness(head_file)
         last = volumes[max(volumes)]
         if head is not None and head.end >> OFFSET_BITS != last.number:
             head = None
@@ -86,26 +98,46 @@ class Recovery:
             head = self._begin_rebuild(head_file, min(volumes) << OFFSET_BITS, end)
         else:
             # Promises of an earlier boot, or of the file engine, are not noted in the head.
-            head = Head(head.epoch, end, checkpoint, self.now_s, head.is_rebuilding)
+            status = os.fstat(head_file.fd)
+            promised_s = head.promised_s if (status.st_dev, status.st_ino) == self.known_head else self.now_s
+            head = Head(head.epoch, end, checkpoint, promised_s, head.is_rebuilding)
         if not is_as_listed:
             write_manifest(self.fs, self._directory, (volumes | {last.number: last._replace(size=0)}).values())
         if head.is_rebuilding:
             head = self._rebuild_step(head, volumes)
-        self.fs.write_at(head_file.fd, head.encode(), 0)
+        if os.pread(head_file.fd, HEAD_BYTES, 0) != head.encode():
+            self.fs.write_at(head_file.fd, head.encode(), 0)
+        self._link_witness(head_file)
         return None if head.is_rebuilding else head_file
 
     def _open_head(self) -> Descriptor:
         path = f"{self._directory}/{HEAD}"
         with suppress(FileNotFoundError):
             return Descriptor(self.fs.open_update(path))
-        os.close(self.fs.open_new(path, 0o644))
+        try:
+            self.fs.link_name(witness_path(self._directory), path)
+        except FileNotFoundError:
+            os.close(self.fs.open_new(path, 0o644))
         return Descriptor(self.fs.open_update(path))
+
+    def _link_witness(self, head_file: Descriptor) -> None:
+        """Makes the witness a name of the head. Whatever an earlier witness shows must have been acted on."""
+        path = witness_path(self._directory)
+        with suppress(FileNotFoundError):
+            if os.path.samestat(os.stat(path), os.fstat(head_file.fd)):
+                return
+        self.fs.make_directories(os.path.dirname(path))
+        self.fs.unlink(path)
+        self.fs.link_name(f"{self._directory}/{HEAD}", path)
+        self.fs.sync_directory(os.path.dirname(path))
 
     def _reconcile_volumes(self, head: Head | None) -> tuple[dict[int, Volume], bool]:
         """Returns at least one volume, with the actual sizes, and whether the manifest and the head describe them."""
         listed, present = read_manifest(self.fs, self._directory), present_volumes(self._directory)
+        # A new log gets its head first. Without the head, nothing shows that the last volume has its full length.
+        is_lost = head is None and (listed is not None or os.path.lexists(witness_path(self._directory)))
         if listed is None:
-            is_lost = any(volume.size for volume in present.values()) or bool(head and head.end & OFFSET_MASK)
+            is_lost |= any(volume.size for volume in present.values()) or bool(head and head.end != _EMPTY_END)
             listed = {}
         else:
             if head is not None:
@@ -113,8 +145,8 @@ class Recovery:
             for number in sorted(present.keys() - listed.keys()):
                 if self._is_blank(present[number]):
                     self.fs.unlink(f"{self._directory}/{present.pop(number).name}")
-            is_lost = any(not _covers(present.get(number), volume.size) for number, volume in listed.items())
-        if head is not None and head.end & OFFSET_MASK:
+            is_lost |= any(not _covers(present.get(number), volume.size) for number, volume in listed.items())
+        if head is not None and head.end != _EMPTY_END:
             is_lost |= not _covers(present.get(head.end >> OFFSET_BITS), head.end & OFFSET_MASK)
         if is_lost:
             self._mark_stale()
@@ -123,8 +155,8 @@ class Recovery:
             os.close(self.fs.open_new(f"{self._directory}/{volume.name}", 0o644))
             self.fs.sync_directory(self._directory)
             return {volume.number: volume}, False
-        sealed = all(listed.get(number) == volume for number, volume in list(present.items())[:-1])
-        return present, not is_lost and sealed and listed.keys() == present.keys()
+        last = present[max(present)]
+        return present, not is_lost and listed == present | {last.number: last._replace(size=0)}
 
     def _without_unfinished_switch(
         self, listed: dict[int, Volume], present: dict[int, Volume], active: int
@@ -210,7 +242,8 @@ class Recovery:
                 self._cover(volume, offset, size)
             elif kind == GAP:
                 self._mark_stale()  # A truncation has left less than a header, which no filler can cover.
-            is_void = kind == GAP or (is_erased and kind != KEEP)
+            # No checksum covers the mark of an erased record, so the mark alone does not kill an intact one.
+            is_void = kind == GAP or (is_erased and kind != KEEP and not is_complete(os.pread(file.fd, size, offset)))
             yield (offset, size, FILLER, b"", b"", 0, 0, False) if is_void else record
 
     def _cover(self, volume: Volume, offset: int, size: int) -> None:
@@ -228,7 +261,8 @@ class Recovery:
     def _mark_stale(self) -> None:
         path = self.drive.sync_state(self.policy_index)
         self.fs.make_directories(os.path.dirname(path))
-        self.fs.replace_file(path, b"")
+        with self.fs.lock_directory(os.path.dirname(path), _SYNC_STATE_LOCK_S):
+            self.fs.replace_file(path, b"")
 
 
 def _covers(volume: Volume | None, size: int) -> bool:

@@ -9,9 +9,10 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head
+from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness
 from objstore.storage.packed.index import Index, index_path, key_range
 from objstore.storage.packed.records import Record, decode
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, fingerprint
@@ -32,10 +33,22 @@ class Outdated(Exception):
         self.is_damaged = is_damaged
 
 
+class ClosedView(NamedTuple):
+    """What a view keeps in memory while its files are closed, so that reopening it does not replay the tail again."""
+
+    identity: tuple[int, int]
+    head: Head
+    tail: LogTail
+    mutex: threading.Lock
+    changes: tuple[int, int, dict[int, int]] | None
+    occupied: tuple[int, set[int]] | None
+
+
 class LogView:
     """The view of a log during one epoch. Any thread may use it.
 
     identity: The device and inode numbers of the head, which change if the drive is replaced or restored.
+    appender: For the holder of the log's lock, the last volume, its descriptor and the size at which it is sealed.
     """
 
     def __init__(self, fs: Fs, directory: str, head_file: Descriptor, head: Head, index: Index) -> None:
@@ -45,6 +58,7 @@ class LogView:
         self.index = index
         self.tail = LogTail(head.checkpoint)
         self.volumes: dict[int, Volume] = {}
+        self.appender: tuple[Volume, Descriptor, int] | None = None
         status = os.fstat(head_file.fd)
         self.identity = status.st_dev, status.st_ino
         # Nothing that holds this lock calls a method of Fs that may pause a green thread.
@@ -58,16 +72,28 @@ class LogView:
         self._is_occupied: dict[int, tuple[int, bool]] = {}
 
     @classmethod
-    def open(cls, fs: Fs, directory: str, head_file: Descriptor) -> LogView:
+    def open(cls, fs: Fs, directory: str, head_file: Descriptor, closed: ClosedView | None = None) -> LogView:
         """Returns a current view. Raises Outdated if the log needs recovery first, and OSError."""
         head = Head.decode(os.pread(head_file.fd, HEAD_BYTES, 0))
-        if head is None or head.is_rebuilding:
+        if head is None or head.is_rebuilding or contradicts_witness(fs, directory, head_file.fd):
             raise Outdated
         view = cls(fs, directory, head_file, head, Index.open(index_path(directory, head.epoch)))
         if view.index.progress().checkpoint < head.checkpoint:
             raise Outdated
+        if (
+            closed is not None
+            and (closed.identity, closed.head.epoch, closed.head.checkpoint)
+            == (view.identity, head.epoch, head.checkpoint)
+            and closed.tail.end <= head.end
+        ):
+            # A slow thread may still use the earlier view, so the tail keeps its mutex.
+            _, _, view.tail, view.mutex, view._changes, view._occupied = closed
         view.refresh()
         return view
+
+    def closed(self) -> ClosedView:
+        with self.mutex:
+            return ClosedView(self.identity, self.head, self.tail, self.mutex, self._changes, self._occupied)
 
     def refresh(self) -> None:
         """Catches up with the writes of other processes. Raises Outdated or OSError."""

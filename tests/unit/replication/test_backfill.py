@@ -163,3 +163,19 @@ def test_a_pass_restores_the_record_that_reveals_an_emptied_drive(tmp_path):
     shutil.rmtree(node.drive)
     node.drive.mkdir()
     assert node.has() == set()
+
+
+def test_a_pass_does_not_overwrite_the_mark_of_an_engine_that_has_just_lost_data(node, monkeypatch):
+    node.run_pass()
+    node.clock.advance(3600)
+    read = node.votes.ballot
+
+    def read_before_the_loss(drive):
+        state = read(drive)
+        Fs().replace_file(str(node.drive / "votes" / "objects"), b"")
+        return state
+
+    with monkeypatch.context() as patch, pytest.raises(OSError, match="has changed meanwhile"):
+        patch.setattr(node.votes, "ballot", read_before_the_loss)
+        node.run_pass()
+    assert node.has() == set()

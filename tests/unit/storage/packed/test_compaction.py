@@ -8,6 +8,7 @@ import pytest
 from objstore.core.errors import InsufficientStorage
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.compaction import MERGE_AFTER_S
+from objstore.storage.packed.index import Index
 from tests.support.objects import ts
 from tests.support.packed import NOW, address, body_of, maintain, remove_index, shrink_limits, store, volumes
 
@@ -118,3 +119,22 @@ def test_a_failed_sync_stops_compaction_before_it_removes_anything(start, tmp_pa
         maintain(start(FailingSyncs()))
     assert volumes(tmp_path)[: len(before)] == before
     assert all(body_of(start(), name) == bytes([name]) * 100 for name in range(12))
+
+
+def test_a_removal_that_another_process_merges_during_a_step_is_still_erased(engine, start, tmp_path, monkeypatch):
+    store(engine, "o", b"confidential")
+    other, progress = start(), Index.progress
+
+    def remove_first(index):
+        monkeypatch.setattr(Index, "progress", progress)
+        with other.drive("sda", 0).log.begin() as transaction:
+            transaction.keep(bytes.fromhex(address("o").hash_hex))
+        other.drive("sda", 0).log.seal()
+        return progress(index)
+
+    engine.partitions("sda", 0)
+    monkeypatch.setattr(Index, "progress", remove_first)
+    maintain(engine)
+    assert b"confidential" not in stored_bytes(tmp_path)
+    remove_index(tmp_path)
+    assert body_of(start(), "o") is None

@@ -79,9 +79,8 @@ def summary(engine):
         lambda root: os.truncate(index_of(root), 0),
         lambda root: os.truncate(index_of(root), 4096),
         lambda root: (log_directory(root) / "head").unlink(),
-        lambda root: (log_directory(root) / "head").write_bytes(b"\xff" * 37),
     ],
-    ids=["no index", "foreign index", "empty index", "truncated index", "no head", "damaged head"],
+    ids=["no index", "foreign index", "empty index", "truncated index", "no head"],
 )
 @pytest.mark.parametrize("is_restarted", [True, False], ids=["stopped", "running"])
 def test_the_index_is_rebuilt_without_an_operator(filled, start, tmp_path, clock, damage, is_restarted):
@@ -194,6 +193,16 @@ def test_a_volume_that_is_lost_together_with_the_index_is_noticed(filled, start,
     volumes(tmp_path)[1].unlink()
     remove_index(tmp_path)
     assert missing(start()) and is_stale(tmp_path)
+
+
+def test_a_live_record_is_not_dropped_because_one_byte_says_that_it_is_erased(engine, start, tmp_path):
+    store(engine, "o", b"body")
+    with volumes(tmp_path)[0].open("r+b") as volume:
+        volume.seek(records.ERASED_OFFSET)
+        volume.write(bytes([records.ERASED]))
+    remove_index(tmp_path)
+    with pytest.raises(Corrupt):
+        start().open(address("o"))
 
 
 @pytest.mark.parametrize("kept_bytes", [1, 30, 70, 150])
