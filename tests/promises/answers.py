@@ -46,17 +46,25 @@ class Reply:
 
     def agrees(self, recorded: Reply) -> bool:
         """Whether it says all that the recorded one said. It may say more."""
-        return (
-            self.status == recorded.status and _has(self.headers, recorded.headers) and _has(self.body, recorded.body)
-        )
+        return not self.differences(recorded)
+
+    def differences(self, recorded: Reply) -> list[str]:
+        """Returns one line for each recorded value that this reply lacks or contradicts."""
+        return list(_differences("reply", asdict(self), asdict(recorded)))
 
 
-def _has(found: Any, recorded: Any) -> bool:
+def _differences(place: str, found: Any, recorded: Any) -> Iterator[str]:
     if isinstance(recorded, Mapping) and isinstance(found, Mapping):
-        return all(key in found and _has(found[key], value) for key, value in recorded.items())
-    if isinstance(recorded, list) and isinstance(found, list):
-        return len(found) == len(recorded) and all(map(_has, found, recorded))
-    return bool(found == recorded)
+        for key, value in recorded.items():
+            if key in found:
+                yield from _differences(f"{place}.{key}", found[key], value)
+            else:
+                yield f"{place}.{key}: missing, recorded {value!r}"
+    elif isinstance(recorded, list) and isinstance(found, list) and len(found) == len(recorded):
+        for index, pair in enumerate(zip(found, recorded, strict=True)):
+            yield from _differences(f"{place}[{index}]", *pair)
+    elif found != recorded:
+        yield f"{place}: {found!r}, recorded {recorded!r}"
 
 
 def ask(cluster: Cluster, question: Question) -> Reply:
@@ -92,6 +100,15 @@ def unlike(cluster: Cluster, recorded: Iterable[tuple[Question, Reply]]) -> list
     """The questions that are not answered as recorded, with both answers."""
     found = ((question, ask(cluster, question), reply) for question, reply in recorded)
     return [(question, today, reply) for question, today, reply in found if not today.agrees(reply)]
+
+
+def described(found: Iterable[tuple[Question, Reply, Reply]]) -> str:
+    """Returns the result of unlike() as text, with one line for each value that differs."""
+    return "\n".join(
+        f"{question.method} {question.target} as {question.user or 'anonymous'}: {line}"
+        for question, today, recorded in found
+        for line in today.differences(recorded)
+    )
 
 
 def _shown(body: bytes, content_type: str) -> Any:

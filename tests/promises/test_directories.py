@@ -1,5 +1,6 @@
 """A directory of an earlier release opens completely, gives the same responses and accepts new data."""
 
+import re
 import time
 
 import pytest
@@ -11,6 +12,7 @@ pytestmark = pytest.mark.cluster
 
 NAMES = sorted(path.stem for path in directories.KEPT.glob("*.jsonl"))
 assert NAMES, "no directories found: the test would check nothing"
+CENTURY_S = 100 * 365 * 86_400
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -19,12 +21,17 @@ def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
     cluster = Cluster(directories.unpack(name, tmp_path))
     # An outdated container replica can be the last to report to the account. Only a repeated report corrects that.
     cluster.configure("container-updater", "tell_again_after", 1, kind="container")
+    # The directory holds deletions that one replica has missed, and it gets older every day. After reclaim_age, the
+    # replicators would drop them, and the deleted objects would reappear.
+    for kind in ("account", "container", "object"):
+        cluster.configure("DEFAULT", "reclaim_age", CENTURY_S, kind=kind)
     with cluster:
         deadline = time.monotonic() + PATIENCE_S
         # Daemons first have to finish what the earlier release had left undone.
         while (unlike := answers.unlike(cluster, recorded)) and time.monotonic() < deadline:
             time.sleep(0.5)
-        assert not unlike, unlike[:3]
+        assert not unlike, answers.described(unlike)
+        assert not re.findall(r"rows_reclaimed=[1-9]\d*", cluster.logs())
         assert cluster.request("PUT", "/new")[0] == 201
         assert cluster.request("PUT", "/new/object", b"today")[0] == 201
         assert cluster.request("GET", "/new")[2] == b"object\n"
