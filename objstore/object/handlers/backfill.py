@@ -88,8 +88,9 @@ class BackfillHandler:
         packed = packing(engine.packed(device, policy_index))
         if packed is None:
             return set()
+        own = partial(summarise_packed, engine, context.clock, device, policy_index)
         found = compare(
-            partial(context.threads.read, device, summarise_packed, engine, context.clock, device, policy_index),
+            lambda some: context.threads.read(device, own, some),
             dict.fromkeys(partitions, (node,)),
             lambda peer, some: self._calls.packed_summaries(peer, policy_index, some),
         )

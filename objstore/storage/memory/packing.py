@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import blake2b
 
+from objstore.runtime.checksum import crc32c, parse_crc
+from objstore.storage.engine import CRC_HEADER
 from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.packing import DIGEST_BYTES
-from objstore.storage.replicas import ObjectReplica
+from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
 
 _PACKED_BYTES_MAX = 1 << 16
 
@@ -19,9 +22,12 @@ class MemoryPacking:
 
     partition: Callable[[str], MemoryPartition]
     hashes: Callable[[str], Mapping[str, str]]
+    is_packing = True
 
-    def digest(self, partition: str) -> bytes:
-        return blake2b(ascii(sorted(self.hashes(partition).items())).encode(), digest_size=DIGEST_BYTES).digest()
+    def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
+        for partition in partitions:
+            hashes = sorted(self.hashes(str(partition)).items())
+            yield blake2b(ascii(hashes).encode(), digest_size=DIGEST_BYTES).digest()
 
     def inventory(self, partition: str) -> list[ObjectReplica]:
         stored = self.partition(partition)
@@ -34,6 +40,13 @@ class MemoryPacking:
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         return sorted(each for each in objects if self._is_packed(*each))
 
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[OpenReplica | None]:
+        for partition, hash_hex in objects:
+            opened = None
+            with suppress(DamagedObject):
+                opened = self.partition(partition).open_replica(hash_hex)
+            yield opened if opened is not None and _is_small_and_intact(opened) else None
+
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         return self.partition(partition).remove_confirmed("", confirmed, unsafe_since_ns)
 
@@ -41,3 +54,10 @@ class MemoryPacking:
         stored = self.partition(partition)
         (live,) = stored.live_sets([hash_hex])
         return bool(live.names) and (stored.stored_size(hash_hex) or 0) <= _PACKED_BYTES_MAX
+
+
+def _is_small_and_intact(opened: OpenReplica) -> bool:
+    if opened.data is None or opened.body is None:
+        return True
+    stated = parse_crc(opened.data.get(CRC_HEADER))
+    return opened.size <= _PACKED_BYTES_MAX and stated == crc32c(opened.body.pread(opened.size, 0))
