@@ -1,10 +1,11 @@
-"""Fills the drives of a stopped cluster with the files that requests would have created, in minutes instead of hours.
+"""Fills the drives of a stopped cluster with the data that requests would have created, in minutes instead of hours.
 
     fill(ClusterDirectory(path), Contents(objects=100_000, deleted=100_000, containers=10_000))
 
 Everything is stored on all its primaries: objects and tombstones, their rows in the containers, and the containers with
 their counts in a single account. The suffix hashes and the replicators' caches of in-sync partitions
 (replication/in_sync_cache.py) are written too, because a first full comparison would take longer than all the rest.
+The objects have the form that the engine of the default policy gives them.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ import os
 import sqlite3
 import time
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from pathlib import Path
 
 from objstore.cluster.directory import DEVICE, ClusterDirectory
@@ -34,14 +36,18 @@ from objstore.db.rows import merge_container_rows, merge_object_rows
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.ring.part_powers import part_powers
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
-from objstore.storage.files.engine import DiskEngine
+from objstore.storage.engine import Engine
+from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.files.partitions import PartitionDirectories
+from objstore.storage.packed.records import BODY_BYTES_MAX
+from objstore.storage.packing import packing
 
 ACCOUNT = "AUTH_admin"
 BODY = b"0123456789abcdef" * 64
@@ -51,6 +57,7 @@ _CONTENT_TYPE = "text/plain"
 _TICKS_BETWEEN = 123_457
 """The time between the writes of adjacent objects in a listing, in ticks of 10 µs."""
 _ROWS_AT_ONCE = 10_000
+_RECORDS_AT_ONCE = 2000
 _PLACES = {"account": DEVICE, "container": DEVICE, "object": f"{DEVICE}-0"}
 """Part of the file name of each replicator's cache of in-sync partitions."""
 
@@ -72,20 +79,37 @@ class HastyFs(Fs):
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """The numbers of 1 KiB objects and of tombstones (`deleted`). Both are spread evenly over the containers."""
+    """The numbers of objects and of tombstones (`deleted`). Both are spread evenly over the containers."""
 
     objects: int = 0
     deleted: int = 0
     containers: int = 1
+    object_bytes: int = len(BODY)
+
+    @property
+    def body(self) -> bytes:
+        return (BODY * (self.object_bytes // len(BODY) + 1))[: self.object_bytes]
+
+    def names_in(self, number: int) -> Iterator[tuple[str, bool]]:
+        """Yields the name of each object in a container, and whether it is deleted."""
+        yield from ((f"o{index:08d}", False) for index in range(number, self.objects, self.containers))
+        yield from ((f"x{index:08d}", True) for index in range(number, self.deleted, self.containers))
+
+
+def container_name(number: int) -> str:
+    return f"c{number:06d}"
 
 
 def fill(directory: ClusterDirectory, contents: Contents) -> None:
     """Writes the contents, using one process per core."""
     assert contents.containers > 0, "objects are in containers"
+    assert contents.object_bytes <= BODY_BYTES_MAX or not _Disks(directory).is_packing, "only small objects are packed"
     now = Timestamp.from_seconds(float(int(SystemClock().now().seconds) - AGE_S))
     shares = os.cpu_count() or 1
     with multiprocessing.get_context("spawn").Pool(shares) as pool:
         tasks = [partial(_fill_share, directory, contents, now, share, shares) for share in range(shares)]
+        if _Disks(directory).is_packing:
+            tasks += [partial(_pack, directory, contents, now, node) for node in directory.node_names()]
         for result in [pool.apply_async(task) for task in tasks]:
             result.get()
         _Disks(directory).add_account(contents, now)
@@ -118,8 +142,16 @@ def add_listing(directory: ClusterDirectory, name: str, names: Sequence[str]) ->
     disks.add_database(container.KIND, (ACCOUNT, name), initialize)
 
 
+def policy_engine(directory: ClusterDirectory, node: str, fs: Fs) -> Engine:
+    """Returns the engine of policy 0 for a node's drives."""
+    cluster = load_cluster(directory.etc)
+    devices, powers = Devices(directory.nodes / node, False), part_powers(cluster.swift_dir, cluster.policies)
+    context = EngineContext(devices, cluster.secrets, SystemClock(), fs, part_power=powers)
+    return engines_for(cluster.policies, context)[0]
+
+
 def _hash(directory: ClusterDirectory, node: str) -> None:
-    """Computes the suffix hashes of a node."""
+    """Computes the suffix hashes of a node's files."""
     disks = _Disks(directory)
     for partition in disks.places(node).on_device(DEVICE, 0):
         disks.engines[node].hashes(DEVICE, 0, partition)
@@ -141,10 +173,22 @@ def _agree(directory: ClusterDirectory) -> None:
             agreements.save(directory.cache(node) / f"{kind}-replicator-{_PLACES[kind]}.agreements")
 
 
+def _pack(directory: ClusterDirectory, contents: Contents, now: Timestamp, node: str) -> None:
+    _Disks(directory).add_records(contents, now, node)
+
+
 def _fill_share(directory: ClusterDirectory, contents: Contents, now: Timestamp, share: int, shares: int) -> None:
     disks = _Disks(directory)
     for number in range(share, contents.containers, shares):
         disks.add_container(contents, number, now)
+
+
+class _Body:
+    def __init__(self, data: bytes) -> None:
+        self.data = data
+        self.crc = crc32c(data)
+        self.etag = hashlib.md5(data, usedforsecurity=False).hexdigest()
+        self.headers = {"content-type": _CONTENT_TYPE, "etag": self.etag}
 
 
 class _Disks:
@@ -157,22 +201,42 @@ class _Disks:
             for kind, ring in self.rings.items()
             for port, node in zip(_ports(ring), directory.node_names(), strict=True)
         }
-        self.engines = {
-            node: DiskEngine(Devices(directory.nodes / node, False), self._cluster.secrets, SystemClock(), fs=HastyFs())
-            for node in directory.node_names()
-        }
-        self._body = hashlib.md5(BODY, usedforsecurity=False).hexdigest(), crc32c(BODY)
+        self.engines = {node: policy_engine(directory, node, HastyFs()) for node in directory.node_names()}
+        self.is_packing = all(packing(engine.packed(DEVICE, 0)) for engine in self.engines.values())
+
+    def add_records(self, contents: Contents, now: Timestamp, node: str) -> None:
+        """Packs a node's objects. Their order is unrelated to their partitions, as it is after real writes."""
+        body, writes = _Body(contents.body), self._writes_of(contents, node)
+        while some := list(islice(writes, _RECORDS_AT_ONCE)):
+            with self.engines[node].batch(DEVICE, 0) as batch:
+                for address, is_deleted in some:
+                    if is_deleted:
+                        batch.delete(address, now)
+                    else:
+                        batch.store(address, body.data, body.crc, now, body.headers)
+
+    def _writes_of(self, contents: Contents, node: str) -> Iterator[tuple[ObjectAddress, bool]]:
+        ring = self.rings["object"]
+        held = [
+            any(self.node("object", each) == node for each in ring.primaries(partition))
+            for partition in range(ring.partition_count)
+        ]
+        for number in range(contents.containers):
+            in_container = container_name(number)
+            for name, is_deleted in contents.names_in(number):
+                digest = self._cluster.secrets.digest(ACCOUNT, in_container, name)
+                if held[partition := ring.partition(digest)]:
+                    path = f"/{ACCOUNT}/{in_container}/{name}"
+                    yield ObjectAddress(DEVICE, str(partition), 0, path, digest.hex()), is_deleted
 
     def add_container(self, contents: Contents, number: int, now: Timestamp) -> None:
-        """Creates a container and its objects."""
-        name, etag = f"c{number:06d}", self._body[0]
-        rows = []
-        for index in range(number, contents.objects, contents.containers):
-            self._add_object(name, f"o{index:08d}", now, is_deleted=False)
-            rows.append(ObjectRow(f"o{index:08d}", now.internal, len(BODY), _CONTENT_TYPE, etag, 0, 0))
-        for index in range(number, contents.deleted, contents.containers):
-            self._add_object(name, f"x{index:08d}", now, is_deleted=True)
-            rows.append(ObjectRow(f"x{index:08d}", now.internal, 0, _CONTENT_TYPE, "noetag", 1, 0))
+        """Creates a container, and its objects unless they are packed."""
+        name, body, rows = container_name(number), _Body(contents.body), []
+        for each, is_deleted in contents.names_in(number):
+            if not self.is_packing:
+                self._add_files(name, each, now, None if is_deleted else body)
+            size, etag = (0, "noetag") if is_deleted else (contents.object_bytes, body.etag)
+            rows.append(ObjectRow(each, now.internal, size, _CONTENT_TYPE, etag, int(is_deleted), 0))
         live = sum(not row.deleted for row in rows)
 
         def initialize(connection: sqlite3.Connection, new_id: str) -> None:
@@ -181,7 +245,7 @@ class _Disks:
             connection.execute(
                 "UPDATE container_info SET reported_put_timestamp = ?, reported_object_count = ?, "
                 "reported_bytes_used = ?",
-                (now.internal, live, live * len(BODY)),
+                (now.internal, live, live * contents.object_bytes),
             )
 
         self.add_database(container.KIND, (ACCOUNT, name), initialize)
@@ -191,7 +255,9 @@ class _Disks:
         rows = []
         for number in range(contents.containers):
             live = len(range(number, contents.objects, contents.containers))
-            rows.append(ContainerRow(f"c{number:06d}", now.internal, "0", live, live * len(BODY), 0, 0))
+            rows.append(
+                ContainerRow(container_name(number), now.internal, "0", live, live * contents.object_bytes, 0, 0)
+            )
 
         def initialize(connection: sqlite3.Connection, new_id: str) -> None:
             broker.initialize(connection, ACCOUNT, now, now, new_id, {})
@@ -205,10 +271,12 @@ class _Disks:
     def stamps(self, kind: str, node: str, partitions: Sequence[int]) -> list[bytes]:
         now_s = time.time()
         if kind == "object":
-            return self.places(node).stamps(DEVICE, 0, partitions, now_s)
+            return self.engines[node].change_tokens(DEVICE, 0, partitions, now_s)
         return on_disk.change_tokens(f"{self._directory.nodes}/{node}/{DEVICE}", f"{kind}s", partitions, now_s)
 
     def partitions(self, kind: str, node: str) -> list[int]:
+        if kind == "object":
+            return list(map(int, self.engines[node].partitions(DEVICE, 0)))
         return on_disk.partitions(f"{self._directory.nodes}/{node}/{DEVICE}", f"{kind}s")
 
     def contents(self, kind: str, node: str, partition: int) -> bytes:
@@ -217,19 +285,20 @@ class _Disks:
         device = f"{self._directory.nodes}/{node}/{DEVICE}"
         return on_disk.contents(on_disk.locations(device, f"{kind}s", partition))
 
-    def _add_object(self, in_container: str, name: str, now: Timestamp, *, is_deleted: bool) -> None:
-        ring, (etag, crc) = self.rings["object"], self._body
+    def _add_files(self, in_container: str, name: str, now: Timestamp, body: _Body | None) -> None:
+        """Stores an object or, without a body, a tombstone."""
+        ring = self.rings["object"]
         digest = self._cluster.secrets.digest(ACCOUNT, in_container, name)
         partition = ring.partition(digest)
         first, *others = ring.primaries(partition)
         address = ObjectAddress(first.name, str(partition), 0, f"/{ACCOUNT}/{in_container}/{name}", digest.hex())
         engine = self.engines[self.node("object", first)]
-        if is_deleted:
+        if body is None:
             engine.delete(address, now)
         else:
-            engine.store(address, BODY, crc, now, {"content-type": _CONTENT_TYPE, "etag": etag})
+            engine.store(address, body.data, body.crc, now, body.headers)
         below = f"objects/{partition}/{address.suffix}/{address.hash_hex}"
-        file = f"{now.internal}.{'ts' if is_deleted else 'data'}"
+        file = f"{now.internal}.{'ts' if body is None else 'data'}"
         for other in others:
             # Hard links are equivalent to copies here, because a committed file is never modified.
             target = f"{self._device('object', other)}/{below}"

@@ -19,6 +19,7 @@ from objstore.core.errors import (
     Conflict,
     DeviceUnavailable,
     DomainError,
+    LockTimeout,
     Promised,
 )
 from objstore.core.http.headers import is_true
@@ -145,8 +146,13 @@ class SsyncHandler:
         yield b"\r\n"
         with ExitStack() as stack:
             try:
-                if not session.purpose.is_urgent:
-                    self._lock(session, stack)
+                if session.has_records:
+                    is_ready = self._try_lock(session, stack)
+                    yield ssync.encode(records.READY if is_ready else records.BUSY)
+                    if not is_ready:
+                        return
+                elif not session.purpose.is_urgent:
+                    self._lock(session, stack, self.context.settings.replication_lock_timeout)
                 wanted = self._missing(session, body)
                 yield ssync.encode(ssync.MISSING_START, *(wanted or [""]), ssync.MISSING_END)
                 self._updates(session, body)
@@ -158,9 +164,15 @@ class SsyncHandler:
                 raise BadRequest(f"SSYNC {session.device}/{session.partition}: {error}") from None
         yield ssync.encode(ssync.UPDATES_START, ssync.UPDATES_END)
 
-    def _lock(self, session: _Session, stack: ExitStack) -> None:
+    def _try_lock(self, session: _Session, stack: ExitStack) -> bool:
+        try:
+            self._lock(session, stack, min(self.context.settings.replication_lock_timeout, records.BUSY_AFTER_S))
+        except LockTimeout:
+            return False
+        return True
+
+    def _lock(self, session: _Session, stack: ExitStack, timeout_s: float) -> None:
         settings, device = self.context.settings, session.device
-        timeout_s = settings.replication_lock_timeout
         slot = self.slots.receiving(device, settings.replication_concurrency_per_device, timeout_s)
         stack.enter_context(self.context.threads.holding(device, slot))
         if is_partition(session.partition):

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from objstore.peers.failure import NodeFailure
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.plan import BATCH_OBJECTS
-from objstore.replication.objects.record_sender import Offers, RecordSession
+from objstore.replication.objects.record_sender import BUSY, Offers, RecordSession
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
@@ -25,6 +25,7 @@ from objstore.storage.replicas import ObjectReplica
 
 SETTLE_S = 1.0
 """The time within which a proxy's write normally reaches all its replicas."""
+BUSY_ATTEMPTS = 5
 
 
 @dataclass(slots=True)
@@ -37,6 +38,11 @@ class BulkResult:
     complete: set[int] = field(default_factory=set)
     counts: Counter[str] = field(default_factory=Counter)
     failure: NodeFailure | None = None
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the push has failed only because other peers are pushing to the same drive."""
+        return self.failure is not None and self.failure.status == BUSY
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,11 +99,15 @@ class BulkPush:
     ) -> Offers | None:
         """Returns the requested objects that were held back, or None if the session failed or was not supported."""
         session = RecordSession(self.source, self.packed, offers, holds_back)
-        outcome = session.run(self.sender, self.node)
-        if outcome is None:
-            return None
+        for _ in range(BUSY_ATTEMPTS):
+            outcome = session.run(self.sender, self.node)
+            if outcome is None:
+                return None
+            result.failure = outcome.failure
+            if not result.is_busy:
+                break
+        assert outcome is not None
         result.counts.update(ssync=1, objects=outcome.sent, bytes=outcome.sent_bytes)
-        result.failure = outcome.failure
         return session.held if outcome.failure is None else None
 
     def _sessions(self, partitions: Sequence[int]) -> Iterator[tuple[Offers, list[int]]]:

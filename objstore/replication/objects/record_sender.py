@@ -12,14 +12,16 @@ from dataclasses import dataclass, field, replace
 
 from objstore.core.errors import DeviceUnavailable
 from objstore.http.client.api import PeerError
+from objstore.http.status import HTTPStatus
 from objstore.peers.duplex import DuplexRequest, open_duplex
-from objstore.peers.failure import NodeFailure
+from objstore.peers.failure import NodeFailure, name_of
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.ssync_sender import (
     CorruptBody,
     SsyncPartition,
     SsyncResult,
     SsyncSender,
+    check_error,
     end_updates,
     exchange_offers,
     send_object,
@@ -33,6 +35,8 @@ from objstore.wire.replication.records import Record
 from objstore.wire.replication.ssync import BadLine, Offer, WantedParts
 from objstore.wire.request import of_policy
 
+BUSY = HTTPStatus.TOO_MANY_REQUESTS
+"""The status of the failure that stands for :BUSY:."""
 FRAME_RECORDS = 256
 FRAME_BYTES = 1 << 20
 """A frame ends at either limit. The peer commits it as one batch, for which its clients' writes may have to wait."""
@@ -87,6 +91,8 @@ class RecordSession:
         has_records = records.HEADER in session.headers
         is_possible = has_records or len(self.offers) == 1
         try:
+            if has_records and not _is_ready(session):
+                return SsyncResult(failure=NodeFailure(f"{name_of(node)}: busy with other transfers", BUSY))
             wanted, pairs = self._exchange(session, self.offers if is_possible else {}, has_records)
             session.send(ssync.encode(ssync.UPDATES_START))
             sent = self._send(session, wanted, pairs, has_records)
@@ -140,6 +146,15 @@ class RecordSession:
             subject = SsyncPartition(source.subject.policy_index, partition)
             sent += send_object(session, wanted[hash_hex], replace(source, subject=subject))
         return sent
+
+
+def _is_ready(session: DuplexRequest) -> bool:
+    """Waits until the peer has reserved its drive, or reports that it is busy. Raises BadLine or PeerError."""
+    line = session.read_line() or session.read_line()  # The response begins with an empty line.
+    if line not in (records.READY, records.BUSY):
+        check_error(line)
+        raise BadLine(f"expected {records.READY} or {records.BUSY}, got {line[:80]!r}")
+    return line == records.READY
 
 
 def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:

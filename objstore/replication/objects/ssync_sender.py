@@ -149,7 +149,7 @@ def exchange_offers(
         if not line and empty_lines == 0:
             empty_lines = 1  # Some servers send an empty line if they request nothing.
             continue
-        _check_error(line)
+        check_error(line)
         each = WantedParts.parse(line)
         if each.hash_hex not in offered or each.hash_hex in wanted:
             raise BadLine(f"the peer requested {each.hash_hex}, which was not offered or was already requested")
@@ -208,10 +208,11 @@ def _expect(session: DuplexRequest, expected: str) -> None:
     if not line:  # The response begins with an empty line.
         line = session.read_line()
     if line != expected:
-        _check_error(line)
+        check_error(line)
         raise BadLine(f"expected {expected}, got {line[:80]!r}")
 
 
-def _check_error(line: str) -> None:
+def check_error(line: str) -> None:
+    """Raises PeerError if the line reports an error."""
     if line.startswith(ssync.ERROR):
         raise BadResponse(f"the peer reported {line[:200]!r}")

@@ -2,8 +2,10 @@
 
     > X-Backend-Objstore-Records: yes                  in the request head
     < X-Backend-Objstore-Records: yes                  in the response head; without it, the extension is not used
+    < :READY: or :BUSY:                                before the offers are sent; :BUSY: ends the session
 
-The sender may then use two more kinds of line:
+A drive receives few sessions at a time, and during a rebuild all its peers compete for it. :BUSY: tells a sender that
+nothing is wrong. After :READY:, the sender may use two more kinds of line:
 
     > :PARTITION: <number>        among the offers or the updates: the partition of the following ones
     > :RECORDS: <length>          among the updates: a frame of that many bytes follows
@@ -33,6 +35,9 @@ from objstore.wire.replication.ssync import HEADERS_BYTES, BadLine
 HEADER = "x-backend-objstore-records"
 REQUESTED = (title(HEADER), "yes")
 PARTITION, RECORDS = ":PARTITION: ", ":RECORDS: "
+READY, BUSY = ":READY:", ":BUSY:"
+BUSY_AFTER_S = 3.0
+"""The longest time for which the receiver waits for its drive."""
 BODY_BYTES_MAX = 1 << 20
 FRAME_BYTES_MAX = 4 << 20
 

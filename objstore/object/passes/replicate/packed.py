@@ -17,6 +17,7 @@ from objstore.daemon.pass_ import FAILURES, PassJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers
 from objstore.peers.failure import NodeFailure
+from objstore.replication.objects.bulk_push import BulkResult
 from objstore.replication.objects.digest_exchange import MatchingPartition
 from objstore.replication.objects.packed_digests import Comparison, Summaries, compare, summarise_packed
 from objstore.ring.model import ReplicaLocation
@@ -64,17 +65,19 @@ class BulkReplication:
         """
         found = self._compare(peers)
         pushed: set[int] = set()
+        busy: set[int] = set()
         for node in _nodes(peers):
             if lacking := found.differing(node):
-                self._push(node, lacking)
+                if self._push(node, lacking).is_busy:
+                    busy.add(node.id)
                 pushed.update(lacking)
         # Digests that still differ show files, different forms of one object, or objects that only the peer has.
         after = self._compare({partition: peers[partition] for partition in sorted(pushed)})
         # A comparison of suffix hashes would hash every object only to meet the same failure. It is needed for an
         # unavailable drive, however, because it pushes to a handoff instead.
         away = {number: each for number, each in (found.failures | after.failures).items() if not each.is_unmounted}
+        self.counts[FAILURES] += len(away) + len(busy - away.keys())
         for failure in away.values():
-            self.counts[FAILURES] += 1
             _log.warning("job=%s: %s", self.job.key, failure.reason)
         left = []
         for partition, nodes in peers.items():
@@ -82,7 +85,7 @@ class BulkReplication:
             same = len(nodes) - len(unmatched)
             if partition in pushed:
                 unmatched = {number for number in unmatched if partition in after.unmatched[number]}
-            if unmatched - away.keys():
+            if unmatched - away.keys() - busy:
                 left.append(partition)
             else:
                 self.counts["attempted"] += 1
@@ -109,19 +112,20 @@ class BulkReplication:
         self.absences.note(node, response if isinstance(response, NodeFailure) else None)
         return response
 
-    def _push(self, node: ReplicaLocation, partitions: Sequence[int]) -> None:
+    def _push(self, node: ReplicaLocation, partitions: Sequence[int]) -> BulkResult:
         """Only logs errors, because the individual jobs of these partitions meet and count those that persist."""
         if self.absences.of(node) is not None:
-            return
+            return BulkResult()
         try:
             pushed = self.transfers.push_packed(node, self.job.device, self.job.policy_index, partitions)
         except (DomainError, OSError) as error:
             _log.warning("job=%s: %s", self.job.key, error)
-            return
+            return BulkResult()
         self.counts.update(pushed.counts)
         if pushed.failure is not None:
             self.absences.note(node, pushed.failure)
-            _log.warning("job=%s: %s", self.job.key, pushed.failure.reason)
+            _log.log(logging.INFO if pushed.is_busy else logging.WARNING, "job=%s: %s", self.job.key, pushed.failure.reason)
+        return pushed
 
 
 def _nodes(peers: Peers) -> list[ReplicaLocation]:

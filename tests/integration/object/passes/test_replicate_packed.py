@@ -248,6 +248,18 @@ def test_a_peer_that_fails_costs_one_failure_and_is_compared_again(nodes, copies
     assert all(copies.read(node, name) for name in copies.on(0) for node in copies.primaries(name))
 
 
+def test_a_drive_that_receives_from_another_peer_is_left_for_the_next_pass(monkeypatch, nodes, copies):
+    monkeypatch.setattr(bulk_push, "BUSY_ATTEMPTS", 1)
+    first, busy, _ = copies.primaries(NAME)
+    copies.put(first, NAME)
+    replicator = copies.replicator(first)
+    with Fs().lock(f"{nodes.device_root(busy)}/sd{busy}/.lock", 1.0):
+        assert run_pass(replicator)["failures"] == 1
+    assert kinds(nodes) == {summaries.PACKED_CONTENT_TYPE}
+    clean_pass(replicator)
+    assert copies.read(busy, NAME)
+
+
 def damage(nodes, node, body):
     (volume,) = (nodes.device_root(node) / f"sd{node}" / "objects" / "packed").glob("*.v1")
     with volume.open("r+b") as file:
