@@ -1,8 +1,7 @@
 """The caller's side of write channels (wire/write_batches.py). All writes of a process share one to each server.
 
-The records that are submitted during one iteration of the hub leave in one frame for each server, so a single record is
-sent without a timer. A lane has one batch in flight. Records that arrive meanwhile form its next batch, so batches grow
-with the load and with the time that a drive takes to sync.
+A lane has one batch in flight, and records that arrive meanwhile form its next batch. RoundPacer decides when the
+waiting records leave, in one frame for each server.
 
 A write uses HTTP while the channel does not exist yet, if the server lacks the protocol, and while its lane is stalled.
 """
@@ -15,6 +14,7 @@ from typing import Any
 
 from objstore.http.client.connection import PeerConnection, ResponseSource
 from objstore.http.client.errors import PeerBroken
+from objstore.http.client.round_pacer import RoundPacer
 from objstore.http.client.upgrades import IDLE_S, UpgradedConnections
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.transport.queued_sender import QueuedSender
@@ -81,29 +81,16 @@ class WriteChannels:
     """The write channels of one pool."""
 
     def __init__(self, connect: Callable[[str, int, float], PeerConnection]) -> None:
-        self._channels = UpgradedConnections(connect, METHOD, PROTOCOL, partial(WriteChannel, self._flush_soon))
-        self._due: dict[WriteChannel, None] = {}
+        self._channels = UpgradedConnections(connect, METHOD, PROTOCOL, partial(WriteChannel, RoundPacer()))
         self.get = self._channels.get
         self.close = self._channels.close
-
-    def _flush_soon(self, channel: WriteChannel) -> None:
-        if not self._due:
-            green.call_after(0, self._flush)
-        self._due[channel] = None
-
-    def _flush(self) -> None:
-        due, self._due = self._due, {}
-        for channel in due:
-            channel.flush()
 
 
 class WriteChannel:
     """One connection. The hub calls switch() and throw()."""
 
-    def __init__(
-        self, flush_soon: Callable[[WriteChannel], None], stream: PeerStream, forget: Callable[[WriteChannel], None]
-    ) -> None:
-        self._flush_soon = flush_soon
+    def __init__(self, pacer: RoundPacer, stream: PeerStream, forget: Callable[[WriteChannel], None]) -> None:
+        self._pacer = pacer
         self._stream = stream
         self._forget = forget
         self._sender = QueuedSender(stream, IDLE_S, self.close)
@@ -126,8 +113,9 @@ class WriteChannel:
             return None
         if lane is None:
             lane = self._lanes[lane_name] = _Lane(lane_name)
-            self._flush_soon(self)
-        elif lane.in_flight and now_s - lane.sent_s > STALLED_S:
+        if not lane.in_flight:
+            self._pacer.note_waiting(self)
+        elif now_s - lane.sent_s > STALLED_S:
             return None
         self._last_id += 1
         call = self._calls[self._last_id] = RecordCall(self, lane, self._last_id, fields, body)
@@ -146,12 +134,13 @@ class WriteChannel:
         if self._confirmed:
             self._send([], [])
 
-    def flush(self) -> None:
-        """Sends the next batch of every lane that has none in flight."""
+    def flush(self) -> list[_Lane]:
+        """Sends the next batch of every lane that has none in flight, and returns those lanes."""
+        lanes = [lane for lane in self._lanes.values() if not lane.in_flight]
         items: list[str] = []
         bodies: list[bytes] = []
         frame_bytes = 0
-        for lane in [lane for lane in self._lanes.values() if not lane.in_flight]:
+        for lane in lanes:
             batch_bytes = 0
             for call in lane.waiting:
                 lane.in_flight += 1
@@ -168,6 +157,7 @@ class WriteChannel:
                 items, bodies, frame_bytes = [], [], 0
         if items:
             self._send(items, bodies)
+        return [] if self._is_closed else lanes
 
     def _send(self, items: list[str], bodies: list[bytes]) -> None:
         confirmed, self._confirmed = self._confirmed, []
@@ -199,12 +189,16 @@ class WriteChannel:
             call.status, call.headers, lane = status, headers, call.lane
             lane.in_flight -= 1
             if not lane.in_flight:
-                if lane.waiting:
-                    self._flush_soon(self)
-                else:
-                    del self._lanes[lane.name]
+                self._end_batch(lane)
             if call.on_result is not None:
                 call.on_result(call)
+
+    def _end_batch(self, lane: _Lane) -> None:
+        if lane.waiting:
+            self._pacer.note_waiting(self)
+        else:
+            del self._lanes[lane.name]
+        self._pacer.note_done(lane)
 
     def throw(self, _: BaseException) -> None:
         """Handles the idle timeout."""

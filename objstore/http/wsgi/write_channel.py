@@ -14,10 +14,12 @@ from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.wsgi.environ import Recorder
 from objstore.runtime import green
+from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.wire.write_batches import DECLINED, BadFrame, FrameScanner, response_frame
 
 QUEUED_MAX = 1024
 """The number of records that may wait in one lane. Further ones are declined."""
+_IDLE_S, _IDLE_LANES_MAX = 1.0, 256
 _NO_HEADERS: Mapping[str, str] = {}
 
 
@@ -59,6 +61,7 @@ class Lanes:
         self._commit = commit
         self._logger = logger
         self._queues: dict[str, list[ReceivedRecord]] = {}
+        self._idle: dict[str, ManualWatch] = {}
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(())
@@ -70,12 +73,14 @@ class Lanes:
             green.spawn(self._run, lane)
         elif len(queue) < QUEUED_MAX:
             queue += records
+            if (idle := self._idle.pop(lane, None)) is not None:
+                green.call_after(0, idle.notify)
         else:
             _respond(records)
 
     def _run(self, lane: str) -> None:
         try:
-            while records := self._queues[lane]:
+            while records := self._queues[lane] or self._wait_for_records(lane):
                 self._queues[lane] = []
                 try:
                     self._commit(lane, records)
@@ -86,6 +91,14 @@ class Lanes:
                 _respond(records)
         finally:
             del self._queues[lane]
+            self._idle.pop(lane, None)
+
+    def _wait_for_records(self, lane: str) -> list[ReceivedRecord]:
+        """Keeps the lane's green thread for a moment, because a new one has to map and unmap memory."""
+        if len(self._idle) < _IDLE_LANES_MAX:
+            watch = self._idle[lane] = ManualWatch()
+            wait_any_readable((watch,), green.monotonic() + _IDLE_S)
+        return self._queues[lane]
 
 
 def _respond(records: list[ReceivedRecord]) -> None:

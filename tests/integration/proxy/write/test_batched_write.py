@@ -1,17 +1,21 @@
 """Small writes of a packed policy travel as records, and whatever a record cannot do falls back to HTTP."""
 
+import io
 import json
+import tarfile
 import time
 
 import pytest
 
 from objstore.http.wsgi.write_channel import Lanes
+from objstore.middleware.bulk.filter import Bulk, BulkSettings
 from objstore.object.handlers.writes import RecordCommits
 from objstore.object.updates import held_rows
 from objstore.proxy.write import batched_write
 from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.runtime import green
 from tests.support.storage_nodes import StorageNodes, eventually
+from tests.support.wsgi import call
 
 CONTAINER, PATH = "/v1/AUTH_a/c", "/v1/AUTH_a/c/o"
 
@@ -63,10 +67,25 @@ def test_a_put_and_a_delete_need_no_http_request(nodes, body):
 def test_concurrent_writes_share_batches(nodes, monkeypatch):
     proxy, sizes, submit = connected_proxy(nodes), [], Lanes.submit
     proxy.put(PATH, body=b"a")
-    monkeypatch.setattr(Lanes, "submit", lambda *call: sizes.append(len(call[2])) or submit(*call))
+    monkeypatch.setattr(Lanes, "submit", lambda *given: sizes.append(len(given[2])) or submit(*given))
     tasks = [green.spawn(proxy.put, f"{PATH}{number}", body=b"a") for number in range(20)]
     assert [task.join().status for task in tasks] == [201] * 20
-    assert sum(sizes) == 20 * 6 and len(sizes) <= 20 * 3 and len(listed(proxy)) == 21
+    assert sum(sizes) == 20 * 6 and len(sizes) <= 18 and len(listed(proxy)) == 21
+
+
+def test_an_archive_and_a_bulk_delete_travel_in_batches(nodes, monkeypatch):
+    proxy, sizes, submit = connected_proxy(nodes), [], Lanes.submit
+    monkeypatch.setattr(Lanes, "submit", lambda *given: sizes.append(len(given[2])) or submit(*given))
+    bulk, names, archive = Bulk(proxy.app, BulkSettings.from_pairs({})[0], 1 << 20), range(32), io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        for name in names:
+            tar.addfile(tarfile.TarInfo(str(name)))
+    call(bulk, "PUT", f"{CONTAINER}?extract-archive=tar", body=archive.getvalue())
+    assert len(listed(proxy)) == 32
+    lines = "".join(f"c/{name}\n" for name in names).encode()
+    call(bulk, "POST", "/v1/AUTH_a?bulk-delete", {"Content-Type": "text/plain"}, body=lines)
+    assert (listed(proxy), http_writes(nodes)) == ([], [])
+    assert sum(sizes) == 2 * 32 * 6 and len(sizes) <= sum(sizes) / 4
 
 
 def test_a_write_behind_a_later_timestamp_is_declined_and_retried(nodes):
