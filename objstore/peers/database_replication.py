@@ -123,6 +123,18 @@ class DatabasePeers:
         """Requests a backfill from the peer (wire/consistency/backfill.py). Any status is returned."""
         return self._client.request(node, "REPLICATE", f"/{partition}", headers, body, answer_s=BACKFILL_TIMEOUT_S)
 
+    def offer_items(
+        self, place: DatabaseLocation, keys: Sequence[tuple[str, str, int]], first: int, last: int
+    ) -> list[int] | None:
+        """Returns the indexes of the offered rows that the peer needs, or None if it has given no valid response."""
+        response = self._call(place, ["offer_items", keys, first, last], REPLY_BYTES_MAX)
+        try:
+            found = json.loads(response.body) if isinstance(response, Reply) else None
+        except (ValueError, RecursionError):
+            return None
+        is_valid = isinstance(found, list) and all(type(index) is int and 0 <= index < len(keys) for index in found)
+        return found if is_valid else None
+
     def merge_items(
         self, place: DatabaseLocation, rows: Sequence[dict[str, Any]], sender_id: str
     ) -> CallSucceeded | DatabaseMissing | NodeFailure:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sqlite3
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -110,6 +111,33 @@ def rows_after(connection: sqlite3.Connection, datadir: str, row_id: int, count:
     found = connection.execute(
         f"SELECT {', '.join(names)} FROM {table} WHERE ROWID > ? ORDER BY ROWID LIMIT ?", (row_id, count)
     )
+    return [dict(zip(names, row, strict=True)) for row in found]
+
+
+def row_keys(connection: sqlite3.Connection, first: int, last: int) -> list[tuple[str, str, int]]:
+    """Returns the name, timestamps and policy of a container's rows in a range of ROWIDs, in order of ROWID.
+
+    Merging a row changes nothing in a replica that has a row with the same three values.
+    """
+    query = "SELECT name, created_at, storage_policy_index FROM object WHERE ROWID BETWEEN ? AND ? ORDER BY ROWID"
+    return connection.execute(query, (first, last)).fetchall()
+
+
+def row_ids_and_keys(
+    connection: sqlite3.Connection, after: int, count: int
+) -> tuple[list[int], list[tuple[str, str, int]]]:
+    """Returns the ROWIDs and the row_keys() of up to `count` rows above a ROWID."""
+    with read_transaction(connection):
+        found = connection.execute("SELECT ROWID FROM object WHERE ROWID > ? ORDER BY ROWID LIMIT ?", (after, count))
+        row_ids = [row_id for (row_id,) in found.fetchall()]
+        return row_ids, row_keys(connection, row_ids[0], row_ids[-1]) if row_ids else []
+
+
+def rows_among(connection: sqlite3.Connection, row_ids: Sequence[int]) -> list[dict[str, Any]]:
+    """Works like rows_after(), for those of a container's rows with these ROWIDs that still exist."""
+    names = ("ROWID", *ObjectRow._fields)
+    listed = ",".join(f"{row_id:d}" for row_id in row_ids)
+    found = connection.execute(f"SELECT {', '.join(names)} FROM object WHERE ROWID IN ({listed}) ORDER BY ROWID")
     return [dict(zip(names, row, strict=True)) for row in found]
 
 

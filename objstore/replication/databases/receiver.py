@@ -26,7 +26,7 @@ from objstore.db.container.broker import ContainerBroker
 from objstore.db.database import Database, Databases
 from objstore.db.location import ACCOUNTS
 from objstore.db.maintenance.check import received_file_problem
-from objstore.db.replication import inbound
+from objstore.db.replication import inbound, outbound
 from objstore.db.replication.wire_rows import container_row_of, object_row_of, row_id_of
 from objstore.db.rows import merge_container_rows, merge_object_rows
 from objstore.db.sync_points import raise_sync_points
@@ -50,6 +50,9 @@ BODY_BYTES_MAX = 256 * 1024 * 1024
 
 _MERGED_AT_A_TIME = 1000
 """The number of rows that are prepared in Python, under the interpreter's lock, before SQLite runs."""
+
+_OFFER_WINDOW_MAX = 32_000
+"""The largest range of ROWIDs with which an offer is compared."""
 
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
 
@@ -140,6 +143,19 @@ def _merge_items(database: Database, arguments: list[Any], now: Timestamp) -> Re
     return plain(HTTPStatus.ACCEPTED)
 
 
+def _offer_items(database: Database, arguments: list[Any], now: Timestamp) -> Response:
+    keys, first, last = _arguments(arguments, 3)
+    _check_list(keys)
+    first = wire.row_id(first)
+    last = min(wire.row_id(last), first + _OFFER_WINDOW_MAX)
+    known = database.read(lambda connection: set(outbound.row_keys(connection, first, last)), fresh=False)
+    try:
+        missing = [index for index, key in enumerate(keys) if tuple(key) not in known]
+    except TypeError:
+        raise BadRequest("expected a name, a timestamp and a policy index for each row") from None
+    return Response(HTTPStatus.OK, {"content-type": "application/json"}, json.dumps(missing).encode())
+
+
 def _merge_syncs(database: Database, arguments: list[Any], now: Timestamp) -> Response:
     (items,) = _arguments(arguments, 1)
     _check_list(items)
@@ -191,6 +207,7 @@ def _update_sync_link(database: Database) -> None:
 
 _OPERATIONS: dict[str, Operation] = {
     "sync": _sync,
+    "offer_items": _offer_items,
     "merge_items": _merge_items,
     "merge_syncs": _merge_syncs,
     "complete_rsync": _complete_rsync,
@@ -199,7 +216,7 @@ _OPERATIONS: dict[str, Operation] = {
     "get_shard_ranges": _get_shard_ranges,
 }
 _INSTALLERS = frozenset({"complete_rsync", "rsync_then_merge"})
-_CONTAINERS_ONLY = frozenset({"merge_shard_ranges", "get_shard_ranges"})
+_CONTAINERS_ONLY = frozenset({"offer_items", "merge_shard_ranges", "get_shard_ranges"})
 
 
 def _path(request: Request) -> tuple[str, str, str]:

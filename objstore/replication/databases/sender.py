@@ -4,7 +4,7 @@
           └─ 200: the peer's newer state is merged locally; shard ranges are exchanged; then
                 equal, or all merged      nothing
                 far behind                the whole file (rsync_then_merge)
-                otherwise                 merge_items …, merge_syncs; the outgoing sync point is recorded
+                otherwise                 offer_items …, merge_items …, merge_syncs; the outgoing sync point is recorded
 
 Each replica does this for the others, so after a round all have the same rows. Every step can be repeated or
 interrupted, because a sync point is raised only after its rows are durable on the peer. See doc/formats/databases.md.
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from objstore.core.change_tokens import UNSTABLE
@@ -43,6 +44,10 @@ _REMOVED = "the peer's database was removed during the exchange"
 _QUICK_S = 0.5
 """A merge_items request that takes less than this time may be followed by a larger one. Otherwise the size is
 halved."""
+_OFFERED_MIN, _OFFERED_MAX = 200, 4000
+"""The number of rows in one offer_items request. Fewer rows are simply sent."""
+_OFFER_MARGIN = 500
+"""The number of ROWIDs by which a row's position may differ between two replicas without the row being sent again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,7 +258,7 @@ class _Exchange:
 
     def _send_rows(self, response: SyncResponse, todo: SendRows) -> SendResult:
         peers, clock, least = self.sender.peers, self.sender.clock, self.sender.limits.per_diff
-        after, sent, batch_rows = todo.after, 0, least
+        after, sent, batch_rows = self._send_missing_rows(response, todo), self.rows, least
         while after < self.state.max_row:
             if sent >= todo.count_max:
                 return self._report(PeerStatus.BEHIND)
@@ -278,6 +283,34 @@ class _Exchange:
             lambda connection: raise_sync_points(connection, [(response.state.id, self.state.max_row)], OUTGOING)
         )
         return self._report(PeerStatus.CONFIRMED)
+
+    def _send_missing_rows(self, response: SyncResponse, todo: SendRows) -> int:
+        """Offers a container's rows, and sends only those that the peer lacks, for as long as it has most of them.
+
+        Returns the ROWID up to which the peer has all rows. After any failure, the caller sends the rest in full.
+        """
+        after, state, peers = todo.after, self.state, self.sender.peers
+        if not response.is_ours or state.container is None:
+            return after
+        # Both replicas have received their rows in nearly the same order.
+        shift = response.state.max_row - state.max_row
+        while state.max_row - after >= _OFFERED_MIN and self.rows < todo.count_max:
+            row_ids, keys = self.database.read(
+                partial(outbound.row_ids_and_keys, after=after, count=_OFFERED_MAX), fresh=False
+            )
+            if not row_ids:
+                break
+            first, last = (max(0, each + shift) for each in (row_ids[0] - _OFFER_MARGIN, row_ids[-1] + _OFFER_MARGIN))
+            missing = peers.offer_items(self.place, keys, first, last)
+            if missing is None or len(missing) > len(keys) // 2:
+                break
+            # The last row raises the peer's sync point.
+            wanted = [*(row_ids[index] for index in missing), row_ids[-1]]
+            rows = self.database.read(partial(outbound.rows_among, row_ids=wanted), fresh=False)
+            if rows and not isinstance(peers.merge_items(self.place, rows, state.id), CallSucceeded):
+                break
+            after, self.rows = row_ids[-1], self.rows + len(rows)
+        return after
 
     def _pushed(self, remote_id: str) -> int:
         return self.database.read(lambda connection: outbound.last_pushed_row_id(connection, remote_id), fresh=False)

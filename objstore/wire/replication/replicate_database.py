@@ -14,6 +14,13 @@
 Every operation returns 404 if the database does not exist, and complete_rsync returns it if one already does. The
 arguments of `sync` are in the order of STATE, and its response uses those names as keys.
 
+The replicas of a busy container always differ by a few rows in flight, and each has received the others directly. The
+sender therefore first asks which rows are needed. This is an extension; other servers return 400.
+
+    offer_items          [[name, created_at, policy index], …], first ROWID, last ROWID
+                                                     < 200 with the indexes of the rows that the receiver does not have
+                                                       between those two of its own ROWIDs
+
 Without rsync, a file is sent in pieces. This is an extension; other servers return 400.
 
     > REPLICATE /device/partition/hash

@@ -425,3 +425,33 @@ def test_counts_that_a_replica_missed_are_right_again_once_all_were_told(account
         accounts.replicate(position)
     assert [accounts.broker(position).info().bytes_used for position in range(3)] == [20, 20, 20]
     assert len({accounts.state(position).hash for position in range(3)}) == 1
+
+
+@pytest.mark.parametrize(
+    ("missed", "sent"),
+    [([], 1), ([0, 7, 590], 4), (range(100, 500), 600)],
+    ids=["only a row in flight", "a few rows", "most rows"],
+)
+def test_a_busy_container_sends_only_the_rows_that_a_replica_lacks(containers, missed, sent):
+    first, second, third = containers.make_all()
+    names = [f"o{number:03}" for number in range(600)]
+    first.add_many(rows(*names))
+    second.add_many(rows(*names))
+    third.add_many(rows("in flight"))
+    third.add_many([row for number, row in reversed(list(enumerate(rows(*names)))) if number not in missed])
+    if len(missed) > 300:
+        third.add_many(rows(*[f"other{number}" for number in range(200)]))  # Otherwise the whole file is sent.
+    counts = containers.replicate(0)
+    assert set(containers.names_in(2)) >= {*names, "in flight"}
+    assert (counts[FAILURES], counts["rows"]) == (0, sent)
+    assert containers.replicate(0)["rows"] == 0
+
+
+def test_a_newer_row_of_an_offered_name_is_sent(containers):
+    first, second, third = containers.make_all()
+    old = rows(*[f"o{number:03}" for number in range(300)])
+    for broker in (first, second, third):
+        broker.add_many(old)
+    first.add_many([old[5]._replace(created_at=at(9000).internal, deleted=1), *rows("last")])
+    containers.replicate(0)
+    assert (containers.state(2).count, containers.state(2).hash) == (300, containers.state(0).hash)

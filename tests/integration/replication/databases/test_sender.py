@@ -136,3 +136,14 @@ def test_no_copy_is_left_behind(tmp_path):
     broker = make_container(tmp_path)
     sent(broker, (404, b""), (500, b""))
     assert [path.name for path in tmp_path.rglob("*.tmp*")] == []
+
+
+@pytest.mark.parametrize(
+    "response", [(400, b"Unknown operation"), (200, b"[300]"), (200, b'{"a": 1}'), (200, b"[true]"), (200, b"[")]
+)
+def test_a_peer_that_does_not_understand_an_offer_gets_all_rows(tmp_path, response):
+    broker = make_container(tmp_path, policy_index=2)
+    broker.add_many([row(f"o{number:03}", policy=2) for number in range(300)])
+    report, asked, _ = sent(broker, (200, EMPTY), response, (202, b""), headers=[(CHANGE_TOKEN, "")])
+    assert asked == ["sync", "offer_items", "merge_items", "merge_syncs"]
+    assert (report.fate, report.rows) == (PeerStatus.CONFIRMED, 300)

@@ -278,3 +278,15 @@ def test_replica_that_learns_of_a_sync_target_makes_its_link(app, tmp_path):
     metadata["X-Container-Sync-Key"] = ["", T(12)]
     assert sync(app, metadata=json.dumps(metadata)).status == 200
     assert list(linked(str(tmp_path / "sdb1"))) == []
+
+
+def test_an_offer_returns_the_rows_that_are_not_in_a_range_of_row_ids(app):
+    assert rpc(app, "merge_items", [item("a"), item("b", row_id=2)], "sender").status == 202
+    offered = [["a", T(30), 0], ["a", T(31), 0], ["a", T(30), 2], ["b", T(30), 0], ["c", T(30), 0]]
+    assert json.loads(rpc(app, "offer_items", offered, 0, 10).body) == [1, 2, 4]
+    assert json.loads(rpc(app, "offer_items", offered, 2, 10).body) == [0, 1, 2, 4]
+
+
+@pytest.mark.parametrize("arguments", [([7], 0, 1), ([[[]]], 0, 1), ({}, 0, 1), ([], "a", 1), ([], 0, 1 << 70), ([],)])
+def test_a_malformed_offer_is_refused(app, arguments):
+    assert rpc(app, "offer_items", *arguments).status == 400
