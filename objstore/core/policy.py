@@ -38,6 +38,11 @@ class Policy:
         """Whether the policy's drives may hold packed objects."""
         return self.engine in (PACKED_ENGINE, UNPACKING_ENGINE)
 
+    @property
+    def has_write_batches(self) -> bool:
+        """Whether small writes travel in batches. Writes in Swift's layout cannot share a sync."""
+        return self.engine in (PACKED_ENGINE, MEMORY_ENGINE)
+
     def directory(self, base: str) -> str:
         """Returns the name of this policy's directory: "objects" gives objects, objects-1, and so on."""
         return policy_directory(base, self.index)

@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from objstore.http.client.api import ConnectFailed, ConnectionPool, PeerBroken, PeerError, PeerTimedOut
+from objstore.http.client.write_channels import WriteChannel
 from objstore.http.status import is_success
 from objstore.peers.exchange import BackendCaller, BackendExchange, BackendRequest, wait_for_completed
 from objstore.peers.failure import NodeFailure, name_of
@@ -89,6 +90,10 @@ class NodeClient:
         self._unresponsive = unresponsive
         self._pool = pool or ConnectionPool()
         self._caller = BackendCaller(self._pool, timeouts.connect_s, timeouts.answer_s)
+
+    def write_channel(self, node: ReplicaLocation) -> WriteChannel | None:
+        """Returns the write channel to a replica's server, or None if writes must use HTTP."""
+        return self._pool.write_channel(node.replication_address, self._timeouts.connect_s)
 
     def close(self) -> None:
         """Closes idle connections."""

@@ -20,7 +20,6 @@ from objstore.consistency.quorum import majority, required_replicas
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
-from objstore.core.policy import MEMORY_ENGINE, PACKED_ENGINE
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -119,10 +118,7 @@ class Services:
         self.expiry_queue = ExpiryQueue(
             cluster.secrets, settings.expiring_objects_account_name, settings.expiring_objects_container_divisor
         )
-        self.batched_policies = frozenset(
-            policy.index for policy in cluster.policies if policy.engine in (PACKED_ENGINE, MEMORY_ENGINE)
-        )
-        """The policies whose small writes travel in batches. Writes in Swift's layout cannot share a sync."""
+        self.batched_policies = frozenset(policy.index for policy in cluster.policies if policy.has_write_batches)
         self._finder = finder
         self._policy_types = {policy.index: policy.policy_type for policy in cluster.policies}
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)

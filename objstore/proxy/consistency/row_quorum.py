@@ -109,4 +109,4 @@ def is_majority(services: Services, rows: RingLocation, taken: Collection[Update
         for node in rows.members
         if (node.address, node.name) in places or (node.replication_address, node.name) in places
     ]
-    return len(taken) >= len(rows.members) or services.is_row_quorum(rows, stored)
+    return len(taken) >= len(rows.members) or is_on_majority(services, rows, stored)

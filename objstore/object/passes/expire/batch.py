@@ -10,9 +10,9 @@ sharded or guarded (authz/removal.py) and all primaries of an object respond con
 4. Only then may the caller remove the entries.
 
 Requests about many objects are combined into one if the server supports that (peers/batch_client.py), because the HTTP
-overhead of each exceeds its work on both sides. Objects with any other response are left to the proxy, which handles
-handoffs and deferred updates. A crash after step 2 leaves entries whose objects have that step's tombstone, and the
-next pass sends their rows.
+overhead of each exceeds its work on both sides. The DELETEs of a packed policy are records of write batches. Objects
+with any other response are left to the proxy, which handles handoffs and deferred updates. A crash after step 2 leaves
+entries whose objects have that step's tombstone, and the next pass sends their rows.
 
 See doc/formats/objects.md and doc/formats/servers.md.
 """
@@ -26,12 +26,13 @@ from typing import Protocol
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.object.passes.expire.plan import ExpiryResult, is_expirer_tombstone, result_of_head
 from objstore.peers.batch_client import BatchClient, ObjectQuery
 from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.peers.queue_rows import Removal
+from objstore.peers.record_deletes import RecordDeletes, ReplicaDelete
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
@@ -39,6 +40,7 @@ from objstore.wire.expiry_queue import ExpiryTask
 from objstore.wire.object_change import expiration
 from objstore.wire.object_read import OPEN_EXPIRED
 from objstore.wire.request import of_policy
+from objstore.wire.write_batches import DECLINED
 
 TASKS_AT_ONCE = 40
 """The number of objects in one group. Each is checked on all of its primaries."""
@@ -72,6 +74,7 @@ class BatchExpirer:
 
     ring: Returns a policy's ring, or None for an unknown policy.
     reclaim_age_s: The expirer's reclaim_age.
+    records: Sends the DELETEs of packed policies in write batches.
     """
 
     def __init__(
@@ -81,7 +84,9 @@ class BatchExpirer:
         secrets: HashSecrets,
         rows: RowRemover,
         reclaim_age_s: float,
+        records: RecordDeletes | None = None,
     ) -> None:
+        self._records = records
         self._client = client
         self._ring = ring
         self._secrets = secrets
@@ -126,31 +131,46 @@ class BatchExpirer:
 
     def _group(self, group: Sequence[_Located], now_s: float) -> dict[_Located, BatchExpiryResult]:
         """Checks a group of objects, deletes those that are due on all primaries, and returns the results."""
-        heads = self._send_to_primaries(group, "HEAD", lambda _: {OPEN_EXPIRED: "true"})
+        heads = self._check(group)
         results = {
             each: found
             for each, responses in zip(group, heads, strict=True)
             if (found := self._agreed_result(each.task, responses, now_s)) is not None
         }
         due = [each for each, found in results.items() if found.verdict is ExpiryResult.DELETE]
-        for each, responses in zip(
-            due, self._send_to_primaries(due, "DELETE", lambda task: expiration(task.at)), strict=True
-        ):
-            if all(isinstance(response, Reply) and response.is_success for response in responses):
-                results[each] = BatchExpiryResult(ExpiryResult.DONE, has_row=True)
-            else:
+        failed = self._delete(due)
+        for each in due:
+            if each in failed:
                 del results[each]
+            else:
+                results[each] = BatchExpiryResult(ExpiryResult.DONE, has_row=True)
         return results
 
-    def _send_to_primaries(
-        self, group: Sequence[_Located], method: str, headers: Callable[[ExpiryTask], Mapping[str, str]]
-    ) -> list[list[Reply | NodeFailure]]:
-        """Sends a request to the primaries of each object, and returns the responses per object."""
-        queries = []
-        for each in group:
-            lines = [of_policy(each.policy_index)]
-            lines += [(title(name), value) for name, value in headers(each.task).items()]
-            queries += [ObjectQuery(node, method, each.path, lines) for node in each.nodes]
+    def _delete(self, due: Sequence[_Located]) -> set[_Located]:
+        """Deletes objects on their primaries, and returns those that any primary has not deleted."""
+        replicas = [(each, node) for each in due for node in each.nodes]
+        statuses = [DECLINED] * len(replicas)
+        if self._records is not None:
+            deletes = [
+                ReplicaDelete(node, each.policy_index, each.path, expiration(each.task.at)) for each, node in replicas
+            ]
+            statuses = self._records.send(deletes)
+        declined = [replica for replica, status in zip(replicas, statuses, strict=True) if status == DECLINED]
+        responses = self._client.query(
+            [each.query(node, "DELETE", expiration(each.task.at)) for each, node in declined]
+        )
+        failed = {
+            each for (each, _), status in zip(replicas, statuses, strict=True) if status and not is_success(status)
+        }
+        return failed | {
+            each
+            for (each, _), response in zip(declined, responses, strict=True)
+            if not (isinstance(response, Reply) and response.is_success)
+        }
+
+    def _check(self, group: Sequence[_Located]) -> list[list[Reply | NodeFailure]]:
+        """Sends a HEAD to the primaries of each object, and returns the responses per object."""
+        queries = [each.query(node, "HEAD", {OPEN_EXPIRED: "true"}) for each in group for node in each.nodes]
         responses = iter(self._client.query(queries))
         return [[next(responses) for _ in each.nodes] for each in group]
 
@@ -186,3 +206,7 @@ class _Located:
         partition = ring.partition(secrets.digest(task.account, task.container, task.obj))
         path = quoted(f"/{partition}/{task.account}/{task.container}/{task.obj}")
         return cls(task, policy_index, ring.primaries(partition), path)
+
+    def query(self, node: ReplicaLocation, method: str, headers: Mapping[str, str]) -> ObjectQuery:
+        lines = [of_policy(self.policy_index), *[(title(name), value) for name, value in headers.items()]]
+        return ObjectQuery(node, method, self.path, lines)

@@ -45,6 +45,7 @@ from objstore.peers.batch_client import BatchClient
 from objstore.peers.clocks import seconds_ahead
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
 from objstore.peers.recent_timeouts import RecentTimeouts
+from objstore.peers.record_deletes import RecordDeletes
 from objstore.ring.model import ReplicaLocation
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
@@ -327,7 +328,8 @@ def factory(surroundings: DaemonContext[ObjectExpirerSettings]) -> ObjectExpirer
     calls = direct_client(unresponsive=RecentTimeouts(surroundings.clock.monotonic))
     queue = QueueRows(calls, lambda: containers.current, cluster.secrets)
     rings = ObjectRings(cluster.swift_dir, cluster.policies)
-    together = BatchExpirer(BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age)
+    records = RecordDeletes(calls, {policy.index for policy in cluster.policies if policy.has_write_batches})
+    together = BatchExpirer(BatchClient(calls), rings.current, cluster.secrets, queue, settings.reclaim_age, records)
     clock = surroundings.clock
 
     def lead_s() -> float:

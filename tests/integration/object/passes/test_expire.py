@@ -20,11 +20,13 @@ from objstore.object.passes.expire.daemon import ObjectExpirer
 from objstore.object.passes.expire.settings import ObjectExpirerSettings
 from objstore.peers.batch_client import BatchClient
 from objstore.peers.queue_rows import QueueRows, direct_client
+from objstore.peers.record_deletes import RecordDeletes
 from objstore.ring.formats.ring_file import load
 from objstore.runtime import green
 from objstore.wire.expiry_queue import ExpiryQueue
 from tests.support.clock import SimClock
 from tests.support.pipeline import RecordingApp
+from tests.support.storage_nodes import StorageNodes
 from tests.support.wire import headers_sent
 
 OBJECT = "/v1/AUTH_a/c/o"
@@ -48,13 +50,13 @@ class Expiry:
         answer = self.proxy.put(path, lines, body=b"hello")
         assert answer.status == 201, answer
 
-    def expirer(self, rank=lambda container: 0, clock=None, queue=None, app=None, lead_s=0.0, **settings):
+    def expirer(self, rank=lambda container: 0, clock=None, queue=None, app=None, lead_s=0.0, records=None, **settings):
         found, problems = ObjectExpirerSettings.from_pairs({"tasks_per_second": "0"} | settings)
         assert not problems
         client = InternalClient(app or self.proxy.app, "expirer under test")
         rows = queue or QueueRows(direct_client(), lambda: self.container_ring, self.secrets)
         rings = {0: load(self.nodes.directory / "object.ring.gz"), 2: load(self.nodes.directory / "object-2.ring.gz")}
-        together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0)
+        together = BatchExpirer(BatchClient(direct_client()), rings.get, self.secrets, rows, 604_800.0, records)
         return ObjectExpirer(found, client, rows, rank, clock or self.clock, together, lambda: lead_s)
 
     def run(self, expirer=None, **settings):
@@ -550,3 +552,19 @@ class TestContainerDeleter:
     def test_a_container_that_is_not_there(self, expiry):
         code, _, error = self.delete(expiry, "AUTH_a", "none")
         assert code == 1 and "no such container" in error
+
+
+def test_the_deletes_of_a_packed_policy_are_records_of_write_batches(tmp_path, monkeypatch):
+    with StorageNodes(tmp_path, nodes=3, engine="egg:objstore#packed") as nodes:
+        expiry, calls, statuses, send = Expiry(nodes), direct_client(), [], RecordDeletes.send
+        monkeypatch.setattr(RecordDeletes, "send", lambda *call: statuses.extend(found := send(*call)) or found)
+        paths = expiry.paths_of_one_queue(5)
+        for path in paths:
+            expiry.put(path)
+        expiry.wait_for_queue(5)
+        servers = load(nodes.directory / "object.ring.gz").primaries(0)
+        expiry.until(lambda: all([calls.write_channel(node) for node in servers]))
+        expiry.run(records=RecordDeletes(calls, {0}))
+        assert statuses == [204] * 15
+        assert [expiry.object_status(path) for path in paths] == [404] * 5
+        assert (expiry.entries(), json.loads(expiry.proxy.get("/v1/AUTH_a/c").body)) == ([], [])
