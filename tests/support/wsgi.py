@@ -20,6 +20,9 @@ class MemoryBody:
     def read(self, size: int = -1) -> bytes:
         return self._file.read(size)
 
+    def readline(self, size: int = -1) -> bytes:
+        return self._file.readline(size)
+
     def readinto(self, buffer: memoryview) -> int:
         return self._file.readinto(buffer)
 
