@@ -3,6 +3,8 @@
 A batch costs a server several times as much as a record, so records should travel together. They leave in rounds: the
 next round begins when the batches of the last one have their results and the event loop has stopped producing records.
 Batches therefore grow with the load, and a record that finds no round in progress leaves without a timer.
+
+A slow drive must not set the pace, so a round ends without its slow batches, and later rounds do not wait for them.
 """
 
 from __future__ import annotations
@@ -12,8 +14,10 @@ from typing import Protocol
 
 from objstore.runtime import green
 
-ROUND_S = 0.01
-"""The longest time for which a record waits for the round in progress. A slow batch delays only the next round."""
+ROUND_S = 0.05
+"""The longest time for which a round delays the next one."""
+_SLOW = 4
+"""A batch is slow if it takes this many times as long as most batches of its round."""
 _GATHERING_MAX = 4
 """The number of iterations of the event loop for which a round waits while each of them adds records."""
 
@@ -26,11 +30,13 @@ class BatchSource(Protocol):
 class RoundPacer:
     """The rounds of all channels of one pool. Only the hub's thread may use it."""
 
-    __slots__ = ("_due", "_awaited", "_is_starting", "_has_news", "_cancel_limit")
+    __slots__ = ("_due", "_awaited", "_minority", "_began_s", "_limit_s", "_is_starting", "_has_news", "_cancel_limit")
 
     def __init__(self) -> None:
         self._due: dict[BatchSource, None] = {}
         self._awaited: set[object] = set()
+        self._minority = 0
+        self._began_s = self._limit_s = 0.0
         self._is_starting = False
         self._has_news = False
         self._cancel_limit: Callable[[], None] | None = None
@@ -44,20 +50,26 @@ class RoundPacer:
 
     def note_done(self, lane: object) -> None:
         """Records that a lane's batch has its results."""
-        self._awaited.discard(lane)
+        if lane in self._awaited:
+            self._awaited.remove(lane)
+            if len(self._awaited) == self._minority:
+                self._limit_s = min(self._limit_s, self._began_s + _SLOW * (green.monotonic() - self._began_s))
+                self._cancel_timer()
         if self._due and not self._is_starting:
             self._proceed()
 
     def _proceed(self) -> None:
-        if self._awaited:
-            if self._cancel_limit is None:
-                self._cancel_limit = green.call_after(ROUND_S, self._stop_waiting)
-            return
+        if not self._awaited:
+            self._cancel_timer()
+            self._is_starting = True
+            green.call_after(0, self._gather)
+        elif self._cancel_limit is None:
+            self._cancel_limit = green.call_after(max(0.0, self._limit_s - green.monotonic()), self._stop_waiting)
+
+    def _cancel_timer(self) -> None:
         if self._cancel_limit is not None:
             self._cancel_limit()
             self._cancel_limit = None
-        self._is_starting = True
-        green.call_after(0, self._gather)
 
     def _stop_waiting(self) -> None:
         self._cancel_limit = None
@@ -72,3 +84,5 @@ class RoundPacer:
         due, self._due, self._is_starting = self._due, {}, False
         for source in due:
             self._awaited.update(source.flush())
+        self._began_s = green.monotonic()
+        self._minority, self._limit_s = (len(self._awaited) - 1) // 2, self._began_s + ROUND_S

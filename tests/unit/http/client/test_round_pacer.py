@@ -5,6 +5,7 @@ import pytest
 from objstore.http.client import round_pacer
 from objstore.http.client.round_pacer import RoundPacer
 from objstore.runtime import green
+from tests.support.storage_nodes import eventually
 
 
 class Source:
@@ -57,16 +58,26 @@ def test_records_wait_for_all_batches_of_the_round_in_progress(sources):
 
 def test_a_batch_without_results_delays_only_one_round(sources, monkeypatch):
     hung, other, _ = sources
+    monkeypatch.setattr(round_pacer, "ROUND_S", 0.0)
     hung.submit()
     turn()
-    monkeypatch.setattr(round_pacer, "ROUND_S", 0.0)
-    other.submit()
-    turn()
     monkeypatch.setattr(round_pacer, "ROUND_S", 3600.0)
-    other.pacer.note_done(other)
-    other.submit()
-    turn()
+    for _ in range(2):
+        other.submit()
+        turn()
+        other.pacer.note_done(other)
     assert other.batches == [1, 1]
+
+
+def test_a_round_does_not_wait_long_for_its_slowest_batch(sources):
+    first, second, _ = sources
+    for source in sources:
+        source.submit()
+    turn()
+    first.pacer.note_done(first)
+    first.submit()
+    first.pacer.note_done(second)
+    eventually(lambda: first.batches == [1, 1], "the next round has begun")
 
 
 def test_a_steady_stream_of_records_does_not_postpone_a_round(sources):
