@@ -394,7 +394,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
         cluster.use_engine("egg:objstore#packed")
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
-        server = Server(cluster.address, lambda: [process.pid for process in cluster.processes()], folders)
+        server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], folders)
         own = swift(server, cluster) if options.swift else s3(server, USER, cluster.key(USER))
         cases = [case for case in CASES if case.name in options.only.split(",")]
         for line in compare(cases, [s3(peer, options.user, options.key), own], options):

@@ -116,10 +116,7 @@ def _files(cluster: Cluster) -> list[str]:
 
 
 def _cpu(cluster: Cluster) -> dict[str, float]:
-    pids: dict[str, list[int]] = {}
-    for process in cluster.processes():
-        pids.setdefault(process.role, []).append(process.pid)
-    return by_role(pids)
+    return by_role(cluster.pids_by_role())
 
 
 if __name__ == "__main__":

@@ -51,7 +51,10 @@ def pss_mb(pid: int) -> float:
 
 def measure(directory: Path, seconds: float) -> list[dict[str, object]]:
     """Returns one row per process: pid, role, node, pss_mb, cpu_percent."""
-    processes = control.send_command(directory / "run", {"do": "status"})["processes"]
+    programs = control.send_command(directory / "run", {"do": "status"})["processes"]
+    pids = dict.fromkeys(row["pid"] for row in programs)
+    # A process with several programs is shown under the first one.
+    processes = [next(row for row in programs if row["pid"] == pid) for pid in pids]
     before = {row["pid"]: cpu_s(row["pid"]) for row in processes}
     begin = time.monotonic()
     time.sleep(seconds)

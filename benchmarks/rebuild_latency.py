@@ -95,7 +95,7 @@ class Reader:
 
     def _others_s(self) -> float:
         """Returns the CPU time used outside the benchmark and the cluster. rsync is subtracted once it has exited."""
-        ours = [os.getpid(), *(process.pid for process in self._cluster.processes())]
+        ours = [os.getpid(), self._cluster.supervisor_pid, *self._cluster.pids()]
         return machine_cpu_s() - sum(map(cpu_with_children_s, ours))
 
     def read_for(self, seconds: float) -> Latencies:

@@ -164,9 +164,7 @@ class Site:
         }
 
     def _one(self, load: Small) -> tuple[float, Outcome]:
-        pids: dict[str, list[int]] = {}
-        for process in self.cluster.processes():
-            pids.setdefault(process.role, []).append(process.pid)
+        pids = self.cluster.pids_by_role()
         before = sum(by_role(pids).values())
         outcome = run(load)
         return (sum(by_role(pids).values()) - before) * 1000 / outcome.count, outcome

@@ -79,6 +79,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "account.",
     )
     workers: int = setting("auto", workers, "The number of worker processes. auto starts one per CPU core.")
+    combine_servers: bool = setting(
+        "no",
+        boolean,
+        "Proxy, under `objstore up`: save memory by running the account, container and object server of each node in "
+        "one process. A new cluster with several nodes in one directory sets it.",
+    )
     share_processes: bool = setting(
         "no",
         boolean,

@@ -14,7 +14,9 @@ LARGE = b"x" * 300_000
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True) as cluster:
+    cluster = Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True)
+    cluster.separate_servers()
+    with cluster:
         yield cluster
 
 
@@ -28,7 +30,8 @@ def test_small_objects_are_read_while_no_object_server_answers(cluster):
     assert ask("PUT", "/small", b"old").status == 201
     assert ask("PUT", "/small", b"new", **{"X-Object-Meta-Colour": "blue"}).status == 201
     assert ask("PUT", "/large", LARGE).status == 201
-    stopped = [pid for node in cluster.nodes for pid in cluster.freeze(node, "object")]
+    stopped = cluster.freeze(None, "object-server")
+    assert stopped
     try:
         found = ask("GET", "/small")
         assert (found.status, found.body, found.header("x-object-meta-colour")) == (200, b"new", "blue")

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.cluster
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("nodes") / "c") as scene:
+    with started(tmp_path_factory.mktemp("nodes") / "c", ("proxy", "DEFAULT", "combine_servers", "no")) as scene:
         yield scene
 
 

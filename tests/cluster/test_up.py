@@ -284,7 +284,7 @@ def test_a_held_node_comes_back_with_its_data(cluster):
     status = cluster.status()
     assert {row["state"] for row in status["processes"] if row["node"] == "n1"} == {"held"}
     cluster.start_node("n1")
-    assert len(cluster.pids("n1")) == 4
+    assert len(cluster.pids("n1")) == 2
 
 
 @pytest.mark.long

@@ -28,6 +28,7 @@ def soak_on_loopback(
     directory: Path, seconds: float, seed: int, say: Callable[[str], None] = lambda text: None
 ) -> Outcome:
     cluster = Cluster(directory / "c", part_power=4, proxy_workers=2, consistency="available").init()
+    cluster.separate_servers()
     configure(cluster.configure)
     with cluster:
         target = _Target(cluster)

@@ -269,6 +269,10 @@ class Cluster:
         """Returns the value of a key in the proxy's file."""
         return read_ini(self.init().directory.proxy_conf).entries(section)[key].value
 
+    def separate_servers(self) -> None:
+        """Gives each storage server its own process, so that a test can freeze, kill or measure it alone."""
+        self.configure("DEFAULT", "combine_servers", "no")
+
     def wait_for_slow_nodes(self) -> None:
         """Raises the proxy's timeouts, so that a node that is slow on a busy machine is not replaced by another."""
         for patience in ("concurrency_timeout", "lend_timeout", "post_quorum_timeout"):
@@ -313,17 +317,18 @@ class Cluster:
         """Returns the pids of a node ("-" for the proxy), of a role ("object-server"), or of all but the supervisor."""
         status = self.status()
         assert status is not None, self.output()
-        return [
+        found = (
             row["pid"]
             for row in status["processes"]
             if row["pid"]
             and row["role"] != "supervisor"
             and node in (None, row["node"])
             and role in (None, row["role"])
-        ]
+        )
+        return list(dict.fromkeys(found))
 
     def processes(self) -> list[Process]:
-        """Returns all running processes, including the supervisor."""
+        """Returns all running programs, including the supervisor. Those that share a process have the same pid."""
         status = self.status()
         assert status is not None, self.output()
         return [
@@ -333,9 +338,10 @@ class Cluster:
         ]
 
     def pids_by_role(self) -> dict[str, list[int]]:
+        """Returns every pid once. A process with several programs is listed under the first, such as "object"."""
         found: dict[str, list[int]] = {}
-        for each in self.processes():
-            found.setdefault(each.role, []).append(each.pid)
+        for each in {each.pid: each for each in reversed(self.processes())}.values():
+            found.setdefault(each.role, []).insert(0, each.pid)
         return found
 
     @property

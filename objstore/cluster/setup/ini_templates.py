@@ -147,16 +147,18 @@ def proxy_conf(
     encryption: Mapping[str, str] | None = None,
     *,
     shares_processes: bool = False,
+    combines_servers: bool = False,
 ) -> str:
     """Returns the text of the proxy's file.
 
     tempauth: The settings of that filter, including its users.
     encryption: The settings of that filter, or None for a proxy that has no root secret.
     """
+    sharing = {"combine_servers": combines_servers, "share_processes": shares_processes}
     text = _PROXY_CONF.format(
         pointer=_pointer("proxy-server"), ip=ip, port=port, workers=workers, tempauth=_lines(tempauth),
         pipeline=_pipeline("proxy", () if encryption is None else ("keymaster", "encryption")),
-        sharing="share_processes = yes\n" if shares_processes else "",
+        sharing="".join(f"{key} = yes\n" for key, is_set in sharing.items() if is_set),
     )  # fmt: skip
     text += _filters("proxy", but="tempauth")
     return text if encryption is None else text + _ENCRYPTION.format(settings=_lines(encryption))

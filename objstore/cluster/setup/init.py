@@ -209,7 +209,13 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     tempauth = {**admin.tempauth(fernet_key), **operator}
     write_new(etc / KEYMASTER_FILE, new_keymaster_conf(), 0o600)
     text = ini_templates.proxy_conf(
-        plan.ip, port, plan.proxy_workers, tempauth, ON_REQUEST, shares_processes=plan.shares_processes
+        plan.ip,
+        port,
+        plan.proxy_workers,
+        tempauth,
+        ON_REQUEST,
+        shares_processes=plan.shares_processes,
+        combines_servers=plan.nodes > 1,
     )
     write_new(etc / "proxy-server.conf", text, 0o600)
 
