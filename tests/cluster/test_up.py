@@ -55,7 +55,8 @@ def test_status_lists_every_process_as_ps_does(cluster):
         + [(f"{kind}-server", node) for kind in ("account", "container", "object") for node in ("n1", "n2")]
         + [("daemons", node) for node in ("n1", "n2")]
     )
-    for row in rows:
+    # A process with several programs has the title of the first.
+    for row in {row["pid"]: row for row in reversed(rows)}.values():
         with open(f"/proc/{row['pid']}/cmdline") as file:
             assert file.read().rstrip("\0") == f"objstore {row['role']} {row['node']} {cluster.directory.root}"
     storage = [row for row in rows if row["node"] != "-" and row["role"] != "daemons"]
