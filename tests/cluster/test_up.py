@@ -55,7 +55,8 @@ def test_status_lists_every_process_as_ps_does(cluster):
         + [(f"{kind}-server", node) for kind in ("account", "container", "object") for node in ("n1", "n2")]
         + [("daemons", node) for node in ("n1", "n2")]
     )
-    for row in rows:
+    # A process with several programs has the title of the first.
+    for row in {row["pid"]: row for row in reversed(rows)}.values():
         with open(f"/proc/{row['pid']}/cmdline") as file:
             assert file.read().rstrip("\0") == f"objstore {row['role']} {row['node']} {cluster.directory.root}"
     storage = [row for row in rows if row["node"] != "-" and row["role"] != "daemons"]
@@ -284,7 +285,7 @@ def test_a_held_node_comes_back_with_its_data(cluster):
     status = cluster.status()
     assert {row["state"] for row in status["processes"] if row["node"] == "n1"} == {"held"}
     cluster.start_node("n1")
-    assert len(cluster.pids("n1")) == 4
+    assert len(cluster.pids("n1")) == 2
 
 
 @pytest.mark.long
