@@ -46,6 +46,7 @@ from objstore.runtime.process.priority import Priority, set_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
 from objstore.runtime.shared_memory import generations
+from objstore.runtime.shared_memory.connection_shares import ConnectionShare, ConnectionShares
 from objstore.runtime.telemetry import logs
 
 _log = logging.getLogger("objstore.serve")
@@ -67,12 +68,14 @@ def programs(
     found = []
     for server in servers:
         request_counts.share(server.role, server.node)
+        shares = ConnectionShares(server.settings.workers) if server.settings.workers > 1 else None
+        history_file = history if server.role == "proxy-server" else None
         for index in range(server.settings.workers):
             found.append(
                 Program(
                     server.role,
                     server.node,
-                    partial(serve, server, log_directory, history if server.role == "proxy-server" else None),
+                    partial(serve, server, log_directory, history_file, shares=shares),
                     index=index,
                     device=_devices(server),
                     addresses=(server.address,),
@@ -93,7 +96,13 @@ def _connect_console(servers: Iterable[ServerFile]) -> None:
     console_channel.configure(proxy.address, is_open=has_same_tls and not proxy.settings.require_proxy_protocol)
 
 
-def serve(server: ServerFile, log_directory: Path | None, history_file: Path | None, worker: Worker) -> None:
+def serve(
+    server: ServerFile,
+    log_directory: Path | None,
+    history_file: Path | None,
+    worker: Worker,
+    shares: ConnectionShares | None = None,
+) -> None:
     """Runs in the child process until the supervisor stops it. Raises CannotStart."""
     if not worker.is_guest:
         refused = set_priority(priority_of(server.settings))
@@ -116,7 +125,9 @@ def serve(server: ServerFile, log_directory: Path | None, history_file: Path | N
             _log.warning("%s", note)
     (sock,) = worker.sockets.values()
     # In a proxy, the proxy-logging filter counts client requests in more detail.
-    http = http_server(server, sock, app, tls, limits, None if server.role in CLIENT_FACING_ROLES else counts.note)
+    recorder = None if server.role in CLIENT_FACING_ROLES else counts.note
+    share = None if shares is None else ConnectionShare(shares, worker.program.index)
+    http = http_server(server, sock, app, tls, limits, recorder, share)
     task = green.spawn(http.serve)
     green.spawn(_update_gauges, http, counts)
     history = None if history_file is None else RequestHistory(history_file, counts, time.time)
@@ -202,12 +213,13 @@ def http_server(
     tls: ssl.SSLContext | None,
     limits: Limits,
     note: Recorder | None = None,
+    share: ConnectionShare | None = None,
 ) -> Server:
     """Returns the HTTP server for an application, configured by the [DEFAULT] section of its file.
 
     sock: A bound, listening socket.
     limits: The cluster's limits.
-    note: See Server.
+    note, share: See Server.
     """
     return Server(
         sock,
@@ -219,6 +231,7 @@ def http_server(
         gateways=_gateways(server),
         admission=admission_of(server),
         note=note,
+        share=share,
     )
 
 

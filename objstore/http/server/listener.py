@@ -1,7 +1,7 @@
 """The HTTP/1.1 server, which accepts connections and assigns green threads to those that have work.
 
 There is one server per listening socket and process, and any number of preforked processes may serve the same socket. A
-server accepts one connection per iteration of the hub, so that the processes share the load. At max_connections it
+server accepts one connection per iteration of the hub, and defers to processes that have fewer. At max_connections it
 evicts the connection that has waited longest for a head. If all connections are busy, it pauses accepting.
 """
 
@@ -26,6 +26,7 @@ from objstore.http.wsgi.environ import Environ, Recorder, WSGIApp
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import compact
 from objstore.runtime.process.current import release_memory
+from objstore.runtime.shared_memory.connection_shares import DEFER_S, ConnectionShare
 
 __all__ = ["Server", "ServerLimits"]
 
@@ -57,6 +58,7 @@ class Server:
         admits: Callable[[str], bool] | None = None,
         note: Recorder | None = None,
         admission: ConnectionAdmission | None = None,
+        share: ConnectionShare | None = None,
     ) -> None:
         """Prepares the server. It accepts no connection before serve() is called.
 
@@ -67,6 +69,7 @@ class Server:
         admits: Returns whether a peer with this address may connect. If it is None, all may.
         note: Receives the statistics of every exchange.
         admission: The rules of a storage server for proofs of the cluster key. They take the place of `admits`.
+        share: This process's share of the connections, if several processes serve the socket.
         """
         self.app = app
         self.limits = limits or ServerLimits()
@@ -81,6 +84,7 @@ class Server:
         self._tls = tls
         self._requires_proxy_line = requires_proxy_line
         self._admission = admission
+        self._share = share
         self._admits = admits if admission is None else admission.may_connect
         self._connections: set[ServerConnection] = set()
         self._peak = 0
@@ -145,7 +149,14 @@ class Server:
             self._stop_accepting()
             self._stop_accepting = None
 
+    def _pause_for(self, seconds: float) -> None:
+        self._pause()
+        green.call_after(seconds, self._resume)
+
     def _accept(self) -> None:
+        if self._share is not None and self._share.should_defer(green.monotonic()):
+            self._pause_for(DEFER_S)
+            return
         if len(self._connections) >= self.limits.max_connections and not self._evict_oldest():
             return
         try:
@@ -155,8 +166,7 @@ class Server:
         except OSError as error:
             self.logger.error("cannot accept: %s; trying again in %g s", error.strerror, _ACCEPT_PAUSE_S)
             self._evict_oldest()
-            self._pause()
-            green.call_after(_ACCEPT_PAUSE_S, self._resume)
+            self._pause_for(_ACCEPT_PAUSE_S)
             return
         if self._admits is not None and isinstance(address, tuple) and not self._admits(address[0]):
             os.close(fd)
@@ -169,6 +179,7 @@ class Server:
             connected.close()
             return
         self._connections.add(connection)
+        self._note_count()
         self._peak = max(self._peak, len(self._connections))
         connection.park()
 
@@ -189,6 +200,7 @@ class Server:
     def closed(self, connection: ServerConnection) -> None:
         """Forgets a connection that has been closed."""
         self._connections.discard(connection)
+        self._note_count()
         if self._peak >= _PEAK_CONNECTIONS and len(self._connections) < self._peak // 8:
             self._peak = 0
             green.call_after(_AFTER_PEAK_S, self._release)
@@ -197,6 +209,11 @@ class Server:
                 self._end()
         elif self._stop_accepting is None:
             self._resume()
+
+    def _note_count(self) -> None:
+        # After a reload, the successor of a draining process owns its share.
+        if self._share is not None and not self.is_draining:
+            self._share.note(len(self._connections))
 
     # Workers
 
