@@ -31,7 +31,6 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -39,7 +38,7 @@ from pathlib import Path
 from typing import TextIO
 
 from benchmarks import load
-from benchmarks.cpu import cpu_s
+from benchmarks.cpu import by_role, cpu_s
 from benchmarks.fill import ACCOUNT, Contents, container_name, fill, policy_engine
 from objstore.cluster.directory import DEVICE
 from objstore.config.cluster import load_cluster
@@ -116,9 +115,9 @@ class Bench:
             self._wait_for_passes(2)
             before, began_s = self._used_by_role(), time.monotonic()
             time.sleep(self.seconds)
-            used, elapsed_s = self._used_by_role() - before, time.monotonic() - began_s
-        roles = ", ".join(f"{role} {used_s / elapsed_s:.2%}" for role, used_s in used.most_common())
-        percent = used.total() / elapsed_s * 100
+            after, elapsed_s = self._used_by_role(), time.monotonic() - began_s
+        shares = {role: (after[role] - before[role]) / elapsed_s * 100 for role in after}
+        roles, percent = ", ".join(f"{role} {share:.2f}" for role, share in shares.items()), sum(shares.values())
         self._show(f"idle: {percent:.2f} % of a core (budget {IDLE_PERCENT:g}): {roles}")
         return percent < IDLE_PERCENT
 
@@ -139,8 +138,8 @@ class Bench:
         cost_ms = total_s / outcome.count * 1e3
         self._show(
             f"writes: {outcome.count} PUTs in {outcome.elapsed_s:.0f} s; the replicators used {during_s:.2f} CPU-s in "
-            f"{passes} passes meanwhile and {after_s:.2f} in the next pass, for which the servers used {servers_s:.2f}; "
-            f"{cost_ms:.3f} CPU-ms per PUT (budget {REPLICATION_MS_PER_PUT}), {sent} objects sent"
+            f"{passes} passes meanwhile and {after_s:.2f} in the next pass, for which the servers used "
+            f"{servers_s:.2f}; {cost_ms:.3f} CPU-ms per PUT (budget {REPLICATION_MS_PER_PUT}), {sent} objects sent"
         )
         return cost_ms < REPLICATION_MS_PER_PUT
 
@@ -228,14 +227,11 @@ class Bench:
         first = min((each for each in ring.devices if each is not None), key=lambda each: each.port)
         self._partitions_of_first_drive = sum(row.count(first.id) for row in ring.rows)
 
-    def _used_by_role(self) -> Counter[str]:
-        used = Counter[str]()
-        for process in self.cluster.processes():
-            used[process.role] += cpu_s(process.pid)  # type: ignore[assignment]  # The counts are seconds.
-        return used
+    def _used_by_role(self) -> dict[str, float]:
+        return by_role(self.cluster.pids_by_role())
 
     def _used_s(self) -> float:
-        return self._used_by_role().total()
+        return sum(self._used_by_role().values())
 
     def _show(self, line: str) -> None:
         print(line, file=self.stdout, flush=True)

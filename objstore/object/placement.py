@@ -42,9 +42,10 @@ class Placement:
         ring = self._rings[policy_index].find()
         if ring is None:
             return True
-        digest = bytes.fromhex(hash_hex)
-        powers = {ring.part_power, ring.next_part_power or ring.part_power}
-        return partition in {str(partition_of(digest, HASH_BITS - power)) for power in powers}
+        digest, following = bytes.fromhex(hash_hex), ring.next_part_power
+        if partition == str(ring.partition(digest)):
+            return True
+        return following is not None and partition == str(partition_of(digest, HASH_BITS - following))
 
     def nodes(self, policy_index: int, device_ids: Iterable[int]) -> list[ReplicaLocation]:
         """Returns the drives with these IDs in the policy's ring. Unknown IDs are omitted."""

@@ -10,7 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 
+from objstore.runtime.checksum import crc32c
 from objstore.storage.replicas import ObjectReplica, OpenReplica
+from objstore.wire.replication.records import Record
 
 DIGEST_BYTES = 16
 
@@ -41,8 +43,8 @@ class PackedObjects(Protocol):
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         """Sorts pairs of a partition and a hash by their position on the drive, and omits those that are not packed."""
 
-    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[OpenReplica | None]:
-        """Lazily reads and verifies the objects that pairs of a partition and a hash name. Bodies are in memory.
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[Record] | None]:
+        """Lazily reads and verifies the objects that pairs of a partition and a hash name, and yields their records.
 
         It yields None for an object that has changed, is damaged or has files. StoredPartition.open_replica() deals
         with those.
@@ -55,3 +57,15 @@ class PackedObjects(Protocol):
 def packing(packed: PackedObjects | None) -> PackedObjects | None:
     """Returns the result of Engine.packed() if the engine packs new objects, and None otherwise."""
     return packed if packed is not None and packed.is_packing else None
+
+
+def records_of(opened: OpenReplica, partition: int) -> list[Record]:
+    """Returns the records of an object whose body is small and has been verified."""
+    times = opened.times
+    if opened.data is None or opened.body is None:
+        return [Record(partition, "DELETE", times.data.internal, opened.name, {})]
+    body = opened.body.pread(opened.size, 0)
+    found = [Record(partition, "PUT", times.data.internal, opened.name, opened.data, body, crc32c(body))]
+    if opened.meta is not None and times.meta is not None:
+        found.append(Record(partition, "POST", times.meta.internal, opened.name, opened.meta))
+    return found

@@ -35,14 +35,13 @@ from objstore.storage.address import is_partition
 from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import StoredPartition
 from objstore.storage.replicas import times_of
-from objstore.storage.resolve import LiveSet
+from objstore.storage.resolve import NOTHING, LiveSet
 from objstore.wire.replication import records, ssync
 from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
 OFFERS_PER_BATCH = 500
 """The number of objects that are looked up in one call to a native thread."""
 OFFERS_MAX = 1 << 22
-_PARTITION_MAX = (1 << 32) - 1
 _ACCEPTABLE = dict.fromkeys(("POST", "DELETE"), (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT))
 """The statuses that do not count as failures.
 
@@ -66,7 +65,7 @@ class _Session:
 
     def switched(self, line: str) -> _Session:
         """Returns the session for the partition that a :PARTITION: line names. Raises BadLine."""
-        return replace(self, partition=str(records.number_in(line, records.PARTITION, _PARTITION_MAX)))
+        return replace(self, partition=str(records.number_in(line, records.PARTITION, records.PARTITION_MAX)))
 
 
 @dataclass(slots=True)
@@ -153,7 +152,7 @@ class SsyncHandler:
                         return
                 elif not session.purpose.is_urgent:
                     self._lock(session, stack, self.context.settings.replication_lock_timeout)
-                wanted = self._missing(session, body)
+                wanted = (self._missing_records if session.has_records else self._missing)(session, body)
                 yield ssync.encode(ssync.MISSING_START, *(wanted or [""]), ssync.MISSING_END)
                 self._updates(session, body)
             except (ClientDisconnected, ClientTooSlow):
@@ -186,16 +185,29 @@ class SsyncHandler:
         offers: list[Offer] = []
         for _ in range(2 if session.purpose.is_urgent else OFFERS_MAX):
             line = read_line(body)
-            is_offer = line != ssync.MISSING_END and not session.is_switch(line)
-            if is_offer:
+            if line != ssync.MISSING_END:
                 offers.append(self._offer(session, line))
-            if len(offers) == OFFERS_PER_BATCH or (offers and not is_offer):
+            if len(offers) == OFFERS_PER_BATCH or (offers and line == ssync.MISSING_END):
                 wanted += [each.line() for each in self._compare_offers(session, offers)]
                 offers = []
             if line == ssync.MISSING_END:
                 return wanted
-            if not is_offer:
-                session = session.switched(line)
+        raise BadLine("too many offers in one session")
+
+    def _missing_records(self, session: _Session, body: DetachableBody) -> list[str]:
+        """Works like _missing(), with many offers in each line."""
+        _expect(body, ssync.MISSING_START)
+        wanted: list[str] = []
+        for _ in range(OFFERS_MAX // records.OFFERS_PER_LINE * 2):
+            line = read_line(body)
+            if line == ssync.MISSING_END:
+                return wanted
+            partition, offers = records.parse_offers(line)
+            session, hashes = replace(session, partition=partition), [offer[:32] for offer in offers]
+            if not (self._fits(session, min(hashes)) and self._fits(session, max(hashes))):
+                raise BadLine(f"an offer does not belong in partition {partition}")
+            found = self.context.threads.read(session.device, self._partition(session).live_sets, hashes)
+            wanted.append(records.encode_wanted(map(_needed_of, offers, found)))
         raise BadLine("too many offers in one session")
 
     def _offer(self, session: _Session, line: str) -> Offer:
@@ -306,6 +318,11 @@ def needed_parts(offer: Offer, live: LiveSet) -> WantedParts | None:
         offer.content_type or offer.data
     )
     return WantedParts(offer.hash_hex, lacks_data, lacks_meta) if lacks_data or lacks_meta else None
+
+
+def _needed_of(offer: str, live: LiveSet) -> WantedParts | None:
+    """Works like needed_parts(), but parses the offer only if necessary. Raises BadLine."""
+    return WantedParts(offer[:32], True, True) if live == NOTHING else needed_parts(Offer.parse(offer), live)
 
 
 def _expect(body: DetachableBody, expected: str) -> None:

@@ -6,25 +6,24 @@ and may be wrong or malicious, so each one is verified, and an invalid one costs
 
 from __future__ import annotations
 
-import hashlib
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core.errors import BadRequest, Corrupt, DeviceUnavailable, DomainError
 from objstore.core.names import backend_path, wsgi_of
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.core.timestamp import TICKS_PER_SECOND, InvalidTimestamp, Timestamp
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.consistency.late_writes import LateWrites
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.ssync_requests import ETAG_FORMAT, is_metadata
-from objstore.runtime.checksum import crc32c, parse_crc
+from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import (
     CONTENT_TYPE,
     CONTENT_TYPE_TIMESTAMP,
     CRC_HEADER,
     ETAG,
-    TIMESTAMP,
     Absent,
     Batch,
     StoredObject,
@@ -48,7 +47,7 @@ class _Change(NamedTuple):
     address: ObjectAddress
     timestamp: Timestamp
     headers: dict[str, str]
-    body: bytes | memoryview
+    body: bytes
     crc: int
     typed_at: Timestamp
 
@@ -81,12 +80,12 @@ class RecordReceiver:
         threads = self.context.threads
         parsed = threads.read(device, self._parse, device, policy_index, frame)
         problems: list[str | None] = [each for each in parsed if isinstance(each, str)]
-        recent = Timestamp.from_seconds(max(0.0, self.context.clock.now().seconds - IN_FLIGHT_S))
+        recent_ticks = self.context.clock.now().ticks - IN_FLIGHT_S * TICKS_PER_SECOND
         changes = []
         for change in parsed:
             if isinstance(change, str):
                 continue
-            if change.timestamp < recent or self.aborted.receive(change.address, change.timestamp):
+            if change.timestamp.ticks < recent_ticks or self.aborted.receive(change.address, change.timestamp):
                 changes.append(change)
             else:
                 problems.append(f"{change.method} {change.address.name!r}: the write has been aborted")
@@ -94,7 +93,7 @@ class RecordReceiver:
         results = threads.run(device, self._commit, device, policy_index, changes) if changes else []
         for change, result in zip(changes, results, strict=True):
             problems.append(result if isinstance(result, str) else None)
-            if change.timestamp < recent:
+            if change.timestamp.ticks < recent_ticks:
                 continue
             if not isinstance(result, _Stored):
                 self.aborted.not_stored(change.address, change.timestamp)
@@ -113,25 +112,25 @@ class RecordReceiver:
 
     def _verified(self, device: str, policy_index: int, record: Record) -> _Change:
         """Raises BadRequest or InvalidTimestamp."""
-        path = backend_path(wsgi_of(f"/{device}/{record.partition}{record.name}"), 5, 5)
-        address = self.context.address(path, policy_index)
-        if address.name != record.name:
+        partition, method, written, name, headers, body, crc = record
+        address = self.context.address(backend_path(wsgi_of(f"/{device}/{partition}{name}"), 5, 5), policy_index)
+        if address.name != name:
             raise BadRequest("the name is invalid")
         if not self.context.placement.fits(policy_index, address.partition, address.hash_hex):
             raise BadRequest(f"it does not belong in partition {address.partition}")
-        sent = record.headers
-        timestamp = typed_at = Timestamp.parse(sent.get(TIMESTAMP, ""))
-        headers = {name: value for name, value in sent.items() if is_metadata(name) and name != CRC_HEADER}
+        timestamp = Timestamp.parse(written)
+        typed_at = Timestamp.parse(headers[CONTENT_TYPE_TIMESTAMP]) if CONTENT_TYPE_TIMESTAMP in headers else timestamp
         if not headers.get("x-delete-at", "0").isdecimal():
             raise BadRequest("Non-integer X-Delete-At")
-        if sent.get(CONTENT_TYPE):
-            headers[CONTENT_TYPE] = sent[CONTENT_TYPE]
-            if CONTENT_TYPE_TIMESTAMP in sent:
-                typed_at = Timestamp.parse(sent[CONTENT_TYPE_TIMESTAMP])
-        crc = crc32c(record.body)
-        if record.method == "PUT":
-            headers[ETAG] = _verified_etag(record, crc)
-        return _Change(record.method, address, timestamp, headers, record.body, crc, typed_at)
+        etag = headers.get(ETAG, "")
+        headers = {name: value for name, value in headers.items() if _is_stored(name)}
+        if method == "PUT":
+            if not ETAG_FORMAT.fullmatch(etag) or not headers.get(CONTENT_TYPE):
+                raise BadRequest("the ETag or the content type is missing")
+            if crc32c(body) != crc:
+                raise BadRequest("the body does not match its CRC32C")
+            headers[ETAG] = etag.strip('"').lower()
+        return _Change(method, address, timestamp, headers, body, crc, typed_at)
 
     def _commit(self, device: str, policy_index: int, changes: list[_Change]) -> list[_Result]:
         engine = self.context.engines[policy_index]
@@ -147,17 +146,9 @@ class RecordReceiver:
         return results
 
 
-def _verified_etag(record: Record, crc: int) -> str:
-    """Returns the ETag of a PUT whose body matches its CRC32C or, without one, its ETag. Raises BadRequest."""
-    etag, stated = record.headers.get(ETAG, ""), parse_crc(record.headers.get(CRC_HEADER))
-    if not ETAG_FORMAT.fullmatch(etag) or not record.headers.get(CONTENT_TYPE):
-        raise BadRequest("the ETag or the content type is missing")
-    etag = etag.strip('"').lower()
-    if stated is None and hashlib.md5(record.body, usedforsecurity=False).hexdigest() != etag:
-        raise BadRequest("the body does not match its ETag")
-    if stated not in (None, crc):
-        raise BadRequest("the body does not match the CRC32C in its metadata")
-    return etag
+@lru_cache(maxsize=64)
+def _is_stored(header: str) -> bool:
+    return header == CONTENT_TYPE or (is_metadata(header) and header != CRC_HEADER)
 
 
 def _current(batch: Batch, address: ObjectAddress) -> StoredObject | Absent:

@@ -7,7 +7,7 @@ while the peer stores the previous one. As in any session (ssync_sender.py), a c
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from objstore.core.errors import DeviceUnavailable
@@ -24,12 +24,12 @@ from objstore.replication.objects.ssync_sender import (
     check_error,
     end_updates,
     exchange_offers,
+    expect,
     send_object,
 )
 from objstore.ring.model import ReplicaLocation
-from objstore.storage.engine import TIMESTAMP
 from objstore.storage.packing import PackedObjects
-from objstore.storage.replicas import ObjectReplica, OpenReplica
+from objstore.storage.replicas import ObjectReplica
 from objstore.wire.replication import records, ssync
 from objstore.wire.replication.records import Record
 from objstore.wire.replication.ssync import BadLine, Offer, WantedParts
@@ -43,6 +43,8 @@ FRAME_BYTES = 1 << 20
 
 Offers = Mapping[str, Sequence[ObjectReplica]]
 """The objects to offer, by partition."""
+_Request = tuple[str, ObjectReplica, WantedParts]
+"""A partition, an offered object and the parts of it that the peer wants."""
 
 
 @dataclass(slots=True)
@@ -109,19 +111,13 @@ class RecordSession:
         self, session: DuplexRequest, offers: Offers, has_records: bool
     ) -> tuple[Mapping[str, WantedParts], list[tuple[str, str]]]:
         """Returns the peer's requests by hash, and the partition and hash of each object to send."""
-        lines = []
-        for partition, replicas in offers.items():
-            if has_records:
-                lines.append(records.PARTITION + partition)
-            lines += [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
-        offered = {each.hash_hex: (partition, each) for partition, replicas in offers.items() for each in replicas}
-        wanted, pairs = exchange_offers(session, lines, offered), []
-        for hash_hex in wanted:
-            partition, replica = offered[hash_hex]
+        wanted, pairs = {}, []
+        for partition, replica, parts in (_requested if has_records else _requested_one_by_one)(session, offers):
             if self.holds_back(replica):
                 self.held.setdefault(partition, []).append(replica)
             else:
-                pairs.append((partition, hash_hex))
+                wanted[replica.hash_hex] = parts
+                pairs.append((partition, replica.hash_hex))
         return wanted, pairs
 
     def _send(
@@ -130,7 +126,8 @@ class RecordSession:
         """Returns the number of objects sent."""
         source = self.source
         ordered = source.threads.read(source.device, self.packed.in_storage_order, pairs) if pairs else []
-        others = sorted(set(pairs) - set(ordered))  # A large object has replaced these since they were offered.
+        # A large object may have replaced a packed one since it was offered.
+        others = sorted(set(pairs) - set(ordered)) if len(ordered) < len(pairs) else []
         if not has_records:
             ordered, others = [], ordered + others
         sent = done = 0
@@ -157,6 +154,35 @@ def _is_ready(session: DuplexRequest) -> bool:
     return line == records.READY
 
 
+def _requested(session: DuplexRequest, offers: Offers) -> Iterator[_Request]:
+    """Sends the offers, and yields the peer's requests. Raises BadLine or PeerError."""
+    lines = [
+        (partition, replicas[first : first + records.OFFERS_PER_LINE])
+        for partition, replicas in offers.items()
+        for first in range(0, len(replicas), records.OFFERS_PER_LINE)
+    ]
+    session.send(ssync.encode(ssync.MISSING_START))
+    for partition, replicas in lines:
+        session.send(ssync.encode(records.encode_offers(partition, map(_offer_of, replicas))))
+    session.send(ssync.encode(ssync.MISSING_END))
+    expect(session, ssync.MISSING_START)
+    for partition, replicas in lines:
+        wanted = records.parse_wanted(session.read_line(), [each.hash_hex for each in replicas])
+        yield from ((partition, each, parts) for each, parts in zip(replicas, wanted, strict=True) if parts is not None)
+    expect(session, ssync.MISSING_END)
+
+
+def _requested_one_by_one(session: DuplexRequest, offers: Offers) -> Iterator[_Request]:
+    """Works like _requested() in an ordinary session, which has one partition."""
+    offered = {each.hash_hex: (partition, each) for partition, replicas in offers.items() for each in replicas}
+    wanted = exchange_offers(session, [_offer_of(each) for _, each in offered.values()], offered)
+    return ((*offered[hash_hex], parts) for hash_hex, parts in wanted.items())
+
+
+def _offer_of(replica: ObjectReplica) -> str:
+    return Offer(replica.hash_hex, *replica.times).line()
+
+
 def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:
     if content:
         session.send(ssync.encode(f"{records.RECORDS}{len(content)}"))
@@ -171,9 +197,9 @@ def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> 
 def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wanted: Mapping[str, WantedParts]) -> _Frame:
     """Reads the leading objects until a frame is full. Runs in a thread of the drive."""
     frame, pieces, size_bytes = _Frame(b"", 0, 0, []), [], 0
-    for (partition, hash_hex), opened in zip(objects, packed.read(objects), strict=True):
+    for (partition, hash_hex), found in zip(objects, packed.read(objects), strict=True):
         frame.count += 1
-        encoded = None if opened is None else _encoded(opened, int(partition), wanted[hash_hex])
+        encoded = None if found is None else _encoded(found, wanted[hash_hex])
         if encoded is None or size_bytes + len(encoded) > records.FRAME_BYTES_MAX:
             frame.others.append((partition, hash_hex))
             continue
@@ -186,21 +212,12 @@ def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wante
     return frame
 
 
-def _encoded(opened: OpenReplica, partition: int, wanted: WantedParts) -> bytes | None:
-    """Returns an object's records, or None if it exceeds their format."""
-    found = _records(opened, partition, wanted)
-    encoded = [piece for record in found if (piece := record.encode()) is not None]
-    return b"".join(encoded) if len(encoded) == len(found) else None
-
-
-def _records(opened: OpenReplica, partition: int, wanted: WantedParts) -> list[Record]:
-    times = opened.times
-    if opened.data is None or opened.body is None:
-        return [Record(partition, "DELETE", opened.name, {TIMESTAMP: times.data.internal})]
-    found = []
-    if wanted.data:
-        body = opened.body.pread(opened.size, 0)
-        found.append(Record(partition, "PUT", opened.name, {**opened.data, TIMESTAMP: times.data.internal}, body))
-    if wanted.meta and opened.meta is not None and times.meta is not None:
-        found.append(Record(partition, "POST", opened.name, {**opened.meta, TIMESTAMP: times.meta.internal}))
-    return found
+def _encoded(found: Sequence[Record], wanted: WantedParts) -> bytes | None:
+    """Returns the wanted records of an object, or None if one exceeds their format."""
+    encoded = b""
+    for record in found:
+        if record.method == "DELETE" or (wanted.data if record.method == "PUT" else wanted.meta):
+            if (piece := record.encode()) is None:
+                return None
+            encoded += piece
+    return encoded

@@ -142,7 +142,7 @@ def exchange_offers(
 ) -> Mapping[str, WantedParts]:
     """Sends the lines that offer these hashes, and returns the peer's requests by hash. Raises BadLine or PeerError."""
     session.send(ssync.encode(ssync.MISSING_START, *offers, ssync.MISSING_END))
-    _expect(session, ssync.MISSING_START)
+    expect(session, ssync.MISSING_START)
     wanted: dict[str, WantedParts] = {}
     empty_lines = 0
     while (line := session.read_line()) != ssync.MISSING_END:
@@ -160,8 +160,8 @@ def exchange_offers(
 def end_updates(session: DuplexRequest) -> None:
     """Ends a session, and waits until the peer has stored everything. Raises BadLine or PeerError."""
     session.send(ssync.encode(ssync.UPDATES_END))
-    _expect(session, ssync.UPDATES_START)
-    _expect(session, ssync.UPDATES_END)
+    expect(session, ssync.UPDATES_START)
+    expect(session, ssync.UPDATES_END)
     session.end()
 
 
@@ -203,7 +203,8 @@ def _send_body(session: DuplexRequest, opened: OpenReplica, source: SsyncSource)
         session.send(data)
 
 
-def _expect(session: DuplexRequest, expected: str) -> None:
+def expect(session: DuplexRequest, expected: str) -> None:
+    """Reads a line. Raises BadLine or PeerError unless it is this one."""
     line = session.read_line()
     if not line:  # The response begins with an empty line.
         line = session.read_line()

@@ -10,8 +10,9 @@ from hashlib import blake2b
 from objstore.runtime.checksum import crc32c, parse_crc
 from objstore.storage.engine import CRC_HEADER
 from objstore.storage.memory.stored_partition import MemoryPartition
-from objstore.storage.packing import DIGEST_BYTES
+from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
+from objstore.wire.replication.records import Record
 
 _PACKED_BYTES_MAX = 1 << 16
 
@@ -40,12 +41,12 @@ class MemoryPacking:
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         return sorted(each for each in objects if self._is_packed(*each))
 
-    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[OpenReplica | None]:
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[Record] | None]:
         for partition, hash_hex in objects:
             opened = None
             with suppress(DamagedObject):
                 opened = self.partition(partition).open_replica(hash_hex)
-            yield opened if opened is not None and _is_small_and_intact(opened) else None
+            yield records_of(opened, int(partition)) if opened is not None and _is_small_and_intact(opened) else None
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         return self.partition(partition).remove_confirmed("", confirmed, unsafe_since_ns)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import blake2b
 
@@ -16,11 +15,13 @@ from objstore.storage.outbox import intent_markers
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys
 from objstore.storage.packed.objects import ObjectParts, file_names
-from objstore.storage.packed.rows import ENTRY, entries_of, names_of
-from objstore.storage.packing import DIGEST_BYTES
+from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, entries_of, names_of
+from objstore.storage.packed.view import LogView
+from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, times_of
-from objstore.storage.resolve import resolve
+from objstore.storage.replicas import DamagedObject, ObjectReplica, times_of
+from objstore.storage.resolve import DATA, resolve
+from objstore.wire.replication.records import Record
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
 
@@ -69,18 +70,15 @@ class BulkAccess:
         rows = {} if view is None else view.rows_of(list(by_key))
         return [by_key[key] for _, key in sorted((ENTRY.unpack_from(row)[0], key) for key, row in rows.items() if row)]
 
-    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[OpenReplica | None]:
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[Record] | None]:
         drive, keys = self.drive, [bytes.fromhex(hash_hex) for _, hash_hex in objects]
         file_suffixes = {partition: self._file_suffixes(partition) for partition in {each[0] for each in objects}}
         view = drive.log.view()
         rows = {} if view is None else view.rows_of(keys)
         for (partition, hash_hex), key in zip(objects, keys, strict=True):
-            opened = None
             has_files = hash_hex[-3:] in file_suffixes[partition] and file_names(drive.directory(partition, hash_hex))
-            if view is not None and not has_files:
-                with suppress(DamagedObject):
-                    opened = ObjectParts(drive.fs, key, rows.get(key, b""), view.read, "", ()).open_replica()
-            yield opened
+            row = rows.get(key)
+            yield None if view is None or has_files or not row else self._records(view, int(partition), key, row)
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         drive, confirmed = self.drive, list(confirmed)
@@ -96,6 +94,17 @@ class BulkAccess:
         for suffix, replicas in by_suffix.items():
             removed += removal.remove_confirmed(drive.fs, f"{drive.top}/{partition}", suffix, replicas, unsafe_since_ns)
         return removed
+
+    def _records(self, view: LogView, partition: int, key: bytes, row: bytes) -> list[Record] | None:
+        position, size, _, _, name_size = ENTRY.unpack_from(row)
+        try:
+            if len(row) == ENTRY_BYTES + name_size and row.endswith(b".data"):
+                name = row[ENTRY_BYTES:]
+                return [Record(partition, "PUT", name[: -len(DATA)].decode(), *view.read(key, name, position, size))]
+            opened = ObjectParts(self.drive.fs, key, row, view.read, "", ()).open_replica()
+        except DamagedObject:
+            return None
+        return None if opened is None else records_of(opened, partition)
 
     def _remove_records(
         self, partition: str, confirmed: list[ObjectReplica], unsafe_since_ns: int | None

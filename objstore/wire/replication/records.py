@@ -1,24 +1,33 @@
-"""Records: an extension of SSYNC (ssync.py) that transfers many small objects in one frame. Pure.
+"""Records: an extension of SSYNC (ssync.py) that transfers many small objects of many partitions. Pure.
 
-    > X-Backend-Objstore-Records: yes                  in the request head
-    < X-Backend-Objstore-Records: yes                  in the response head; without it, the extension is not used
-    < :READY: or :BUSY:                                before the offers are sent; :BUSY: ends the session
+    > X-Backend-Objstore-Records: yes         in the request head
+    < X-Backend-Objstore-Records: yes         in the response head; without it, the session is an ordinary one
+    < :READY: or :BUSY:                       :BUSY: ends the session
+
+    > :MISSING_CHECK: START
+    > <partition>;<offer>;<offer>…            any number of such lines, each with at most OFFERS_PER_LINE offers
+    > :MISSING_CHECK: END
+    < :MISSING_CHECK: START
+    < <letter><letter>…                       for each line, the wanted parts of each offer: d, m, b (both) or -
+    < :MISSING_CHECK: END
+
+    > :UPDATES: START
+    > :RECORDS: <length>                      a frame of that many bytes follows
+    > :PARTITION: <number>                    the partition of the ordinary subrequests that follow
+    > :UPDATES: END
 
 A drive receives few sessions at a time, and during a rebuild all its peers compete for it. :BUSY: tells a sender that
-nothing is wrong. After :READY:, the sender may use two more kinds of line:
-
-    > :PARTITION: <number>        among the offers or the updates: the partition of the following ones
-    > :RECORDS: <length>          among the updates: a frame of that many bytes follows
+nothing is wrong.
 
 A frame is a sequence of records, each of which stands for one subrequest. Integers are little-endian.
 
     4 bytes    the partition
     1 byte     the method: 0 for PUT, 1 for POST, 2 for DELETE
-    4 bytes    the length of the name
+    4 bytes    the CRC32C of the body
     4 bytes    the length of the metadata
     4 bytes    the length of the body
-    …          the name, /account/container/object in UTF-8
-    …          the metadata in UTF-8: each lower-case header name and each value, followed by a NUL
+    …          the metadata, which is these fields in UTF-8, separated by line feeds: the timestamp, the percent-encoded
+               /account/container/object, and each lower-case header name and its value
     …          the body
 """
 
@@ -26,73 +35,112 @@ from __future__ import annotations
 
 import re
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
+from itertools import chain
 from typing import NamedTuple
+from urllib.parse import unquote
 
 from objstore.core.http.headers import FIELD_NAME, title
-from objstore.wire.replication.ssync import HEADERS_BYTES, BadLine
+from objstore.wire.replication.ssync import HEADERS_BYTES, BadLine, WantedParts
 
 HEADER = "x-backend-objstore-records"
 REQUESTED = (title(HEADER), "yes")
-PARTITION, RECORDS = ":PARTITION: ", ":RECORDS: "
 READY, BUSY = ":READY:", ":BUSY:"
 BUSY_AFTER_S = 3.0
 """The longest time for which the receiver waits for its drive."""
+PARTITION, RECORDS = ":PARTITION: ", ":RECORDS: "
+PARTITION_MAX = (1 << 32) - 1
+OFFERS_PER_LINE = 400
 BODY_BYTES_MAX = 1 << 20
 FRAME_BYTES_MAX = 4 << 20
 
 _METHODS = ("PUT", "POST", "DELETE")
 _HEAD = struct.Struct("<IBIII")
-_METADATA = re.compile(rf"(?:{FIELD_NAME.pattern.replace('A-Z', '')}\0[^\0\r\n]*\0)*")
 _NUMBER = re.compile(r"0|[1-9][0-9]{0,9}")
+_OFFERS = re.compile(r"(?:;[0-9a-f]{32} [^;]+)+")
+_LETTERS = {"d": (True, False), "m": (False, True), "b": (True, True)}
+_LETTER_OF = {parts: letter for letter, parts in _LETTERS.items()}
+_NOTHING = "-"
+_ESCAPES = str.maketrans({"%": "%25", "\n": "%0A", "\r": "%0D", "\0": "%00"})
+_NEEDS_ESCAPE = re.compile("[%\n\r\0]")
+_SHORT_METADATA_BYTES = 4096
+"""Only the header names of metadata up to this size are cached."""
 
 
 class Record(NamedTuple):
     """One transferred change.
 
+    timestamp: Its internal form.
     name: /account/container/object, as text.
-    headers: The stored headers and x-timestamp, as WSGI strings by lower-case name.
+    headers: The stored headers, as WSGI strings by lower-case name.
     """
 
     partition: int
     method: str
+    timestamp: str
     name: str
-    headers: Mapping[str, str]
-    body: bytes | memoryview = b""
+    headers: dict[str, str]
+    body: bytes = b""
+    crc: int = 0
 
     def encode(self) -> bytes | None:
         """Returns the record's bytes, or None if it exceeds the format and must be sent as a subrequest."""
-        text = "".join([f"{name}\0{value}\0" for name, value in self.headers.items()])
-        is_valid = text.count("\0") == 2 * len(self.headers) and _METADATA.fullmatch(text)
-        if not is_valid or len(text) > HEADERS_BYTES // 2 or len(self.body) > BODY_BYTES_MAX:
+        partition, method, timestamp, name, headers, body, crc = self
+        name = name.translate(_ESCAPES) if _NEEDS_ESCAPE.search(name) else name
+        text = "\n".join([timestamp, name, *chain.from_iterable(headers.items())])
+        if text.count("\n") != 2 * len(headers) + 1 or len(body) > BODY_BYTES_MAX or not _is_valid(text, headers):
             return None
         try:
-            name, metadata = self.name.encode(), text.encode()
+            metadata = text.encode()
         except UnicodeEncodeError:
             return None
-        head = _HEAD.pack(self.partition, _METHODS.index(self.method), len(name), len(metadata), len(self.body))
-        return b"".join((head, name, metadata, self.body))
+        return b"".join((_HEAD.pack(partition, _METHODS.index(method), crc, len(metadata), len(body)), metadata, body))
 
 
 def parse_frame(frame: bytes) -> Iterator[Record]:
-    """Yields the records of a frame, whose bodies are views of it. Raises BadLine."""
-    view, at = memoryview(frame), 0
+    """Yields the records of a frame. Raises BadLine."""
+    at = 0
     while at < len(frame):
         try:
-            partition, method, name_bytes, metadata_bytes, body_bytes = _HEAD.unpack_from(frame, at)
-            name_at = at + _HEAD.size
-            metadata_at = name_at + name_bytes
-            body_at = metadata_at + metadata_bytes
-            name, text = frame[name_at:metadata_at].decode(), frame[metadata_at:body_at].decode()
-        except (struct.error, UnicodeDecodeError) as error:
+            partition, method, crc, metadata_bytes, body_bytes = _HEAD.unpack_from(frame, at)
+            body_at = at + _HEAD.size + metadata_bytes
+            text = frame[at + _HEAD.size : body_at].decode()
+            timestamp, name, *fields = text.split("\n")
+            headers = dict(zip(fields[::2], fields[1::2], strict=True))
+        except (struct.error, ValueError) as error:
             raise BadLine(f"invalid record at byte {at} of a frame: {error}") from None
         end = body_at + body_bytes
-        is_bounded = end <= len(frame) and metadata_bytes <= HEADERS_BYTES and body_bytes <= BODY_BYTES_MAX
-        if not is_bounded or method >= len(_METHODS) or (method and body_bytes) or not _METADATA.fullmatch(text):
+        is_bounded = end <= len(frame) and body_bytes <= (0 if method else BODY_BYTES_MAX)
+        if not is_bounded or method >= len(_METHODS) or not _is_valid(text, headers):
             raise BadLine(f"invalid record at byte {at} of a frame")
-        fields = iter(text.split("\0"))
-        yield Record(partition, _METHODS[method], name, dict(zip(fields, fields, strict=False)), view[body_at:end])
+        name = unquote(name) if "%" in name else name
+        yield Record(partition, _METHODS[method], timestamp, name, headers, frame[body_at:end], crc)
         at = end
+
+
+def encode_offers(partition: str, offers: Iterable[str]) -> str:
+    return ";".join((partition, *offers))
+
+
+def parse_offers(line: str) -> tuple[str, list[str]]:
+    """Returns the partition and the offers of a line. Each offer begins with a valid hash. Raises BadLine."""
+    partition, *offers = line.split(";")
+    if len(offers) > OFFERS_PER_LINE or not _OFFERS.fullmatch(line, len(partition)):
+        raise BadLine(f"not a line of offers: {line[:80]!r}")
+    return str(number_in(partition, "", PARTITION_MAX)), offers
+
+
+def encode_wanted(wanted: Iterable[WantedParts | None]) -> str:
+    return "".join([_NOTHING if each is None else _LETTER_OF[each[1:]] for each in wanted])
+
+
+def parse_wanted(line: str, hashes: Sequence[str]) -> list[WantedParts | None]:
+    """Parses the response to a line that has offered these hashes. Raises BadLine."""
+    if len(line) != len(hashes) or not set(line) <= {*_LETTERS, _NOTHING}:
+        raise BadLine(f"not a response to {len(hashes)} offers: {line[:80]!r}")
+    pairs = zip(hashes, line, strict=True)
+    return [None if letter == _NOTHING else WantedParts(hash_hex, *_LETTERS[letter]) for hash_hex, letter in pairs]
 
 
 def number_in(line: str, prefix: str, most: int) -> int:
@@ -101,3 +149,15 @@ def number_in(line: str, prefix: str, most: int) -> int:
     if not _NUMBER.fullmatch(text) or int(text) > most:
         raise BadLine(f"expected a number up to {most}: {line[:80]!r}")
     return int(text)
+
+
+def _is_valid(text: str, headers: dict[str, str]) -> bool:
+    """Returns whether the metadata of a record could also have been sent as a subrequest."""
+    if len(text) > HEADERS_BYTES // 2 or "\r" in text or "\0" in text:
+        return False
+    return (_are_names if len(text) <= _SHORT_METADATA_BYTES else _are_names.__wrapped__)(tuple(headers))
+
+
+@lru_cache(maxsize=64)
+def _are_names(names: tuple[str, ...]) -> bool:
+    return all(FIELD_NAME.fullmatch(name) and not re.search("[A-Z]", name.replace("=5F", "")) for name in names)

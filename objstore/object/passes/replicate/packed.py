@@ -124,7 +124,9 @@ class BulkReplication:
         self.counts.update(pushed.counts)
         if pushed.failure is not None:
             self.absences.note(node, pushed.failure)
-            _log.log(logging.INFO if pushed.is_busy else logging.WARNING, "job=%s: %s", self.job.key, pushed.failure.reason)
+            _log.log(
+                logging.INFO if pushed.is_busy else logging.WARNING, "job=%s: %s", self.job.key, pushed.failure.reason
+            )
         return pushed
 
 
