@@ -89,7 +89,8 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
             if arguments.seed is not None:
                 print("\n".join([f"--- faults: {faults}", *outcome["problems"]]))
             elif outcome["problems"]:
-                print(f"--faults {faults} --seed {seed} does not hold", flush=True)
+                print(f"--faults {faults} --seed {seed} does not hold")
+                print(f"seed {seed}: {outcome['problems'][0].splitlines()[0]}", flush=True)
             failed += bool(outcome["problems"])
             if failed >= arguments.failures:
                 break

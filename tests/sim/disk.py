@@ -25,13 +25,15 @@ class SimFs(Fs):
     """When each directory last gained or lost a name, and when each file got its name, by path."""
     syncs_are_real = True
     """A mutation sets this to False, so that syncs succeed without any effect."""
+    unsynced: set[int] = set()
+    """The descriptors for which a mutation does the same."""
 
     def __init__(self) -> None:
         super().__init__(eventlet.sleep)
 
     def sync(self, fd: int) -> None:
         self._effect("sync", 0.0005)
-        if self.syncs_are_real:
+        if self.syncs_are_real and fd not in self.unsynced:
             self.shadow.file_synced(fd)
 
     sync_data = sync
@@ -81,7 +83,7 @@ def _inode(fd: int) -> int:
         return 0
 
 
-def _with_effect(name: str, kind: str) -> Any:
+def with_effect(name: str, kind: str) -> Any:
     plain = getattr(Fs, name)
 
     def method(self: SimFs, *args: Any, **kwargs: Any) -> Any:
@@ -110,7 +112,7 @@ for _name, _kind in {
     "set_attributes": "write",
     "remove_directory": "name",
 }.items():
-    setattr(SimFs, _name, _with_effect(_name, _kind))
+    setattr(SimFs, _name, with_effect(_name, _kind))
 
 
 def _rename_durable(self: SimFs, source: str, target: str) -> None:

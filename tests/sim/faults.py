@@ -15,6 +15,7 @@ from tests.sim.history import Fate, Write
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import DAEMONS, Node
+from tests.sim.stores import PackedStore
 from tests.sim.world import World
 
 Fault = Callable[[], object]
@@ -56,6 +57,10 @@ class Faults:
             "ring changed": self._change_ring,
             "daemon pass": self._daemon_pass,
         }
+        if isinstance(store := world.store, PackedStore):
+            self.kinds["records lost"] = lambda: store.lose_records(self.victim.root / self.victim_disk, self._chance)
+            self.kinds["compaction interrupted"] = self._interrupt_compaction
+            self.weights["compaction interrupted"] = 3
 
     def run(self, count: int, pause_s: float) -> None:
         """Starts `count` faults one after another; they may overlap. Returns when all have ended."""
@@ -102,6 +107,20 @@ class Faults:
         eventlet.spawn(node.run_pass, self._chance.choice(DAEMONS))
         eventlet.sleep(self._chance.uniform(0, 0.2))
         node.restart_daemons()
+
+    def _interrupt_compaction(self) -> None:
+        """Kills the daemons or cuts the power while the replicator's pass is compacting, if it comes to that."""
+        node, store = self._node(), self._world.store
+        assert isinstance(store, PackedStore)
+        running, before = eventlet.spawn(node.run_pass, "object-replicator"), store.events["compacts a volume"]
+        while store.events["compacts a volume"] == before and not running.dead:
+            eventlet.sleep(0.002)
+        eventlet.sleep(self._chance.uniform(0, 0.01))
+        if self._chance.random() < 0.5:
+            node.restart_daemons()
+        else:
+            node.crash(has_power_cut=True)
+            node.start()
 
     def bring_home_and_black_out(self) -> None:
         """Lets handoffs replicate objects that only they have to the primaries, then cuts the power of all nodes."""

@@ -41,6 +41,8 @@ class Losses:
             "lent and lost": self._lend_and_lose_object,
             "rows wait": self._freeze_containers,
         }
+        if world.store.diskfile_module:  # These engines have write batches.
+            self.kinds["proxy killed in mid-write"] = self._kill_proxies_in_mid_write
         self.weights = dict.fromkeys(self.kinds, _WEIGHT)
 
     def _rot(self) -> None:
@@ -66,6 +68,20 @@ class Losses:
             eventlet.sleep(HOST.random.uniform(0.0, 0.03))
             for node in self._world.nodes:
                 node.restart_server("object")
+            writing.wait()
+
+    def _kill_proxies_in_mid_write(self) -> None:
+        """Kills the proxies during a write, possibly after its records were stored and before its row was sent."""
+        world = self._world
+        for _ in range(_WRITES):
+            for _ in range(_WRITES):
+                self._clients.put()  # A proxy opens its write channels during its first writes.
+            writing = eventlet.spawn(self._clients.put)
+            eventlet.sleep(HOST.random.uniform(0.0, 0.01))
+            for proxy in world.proxies:
+                proxy.process.kill()
+                world.network.cut(proxy.process)
+                proxy.start()
             writing.wait()
 
     def _freeze_containers(self) -> None:

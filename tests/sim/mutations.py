@@ -30,6 +30,7 @@ from objstore.object.passes.replicate import daemon
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
+from objstore.object.updates.held_rows import HeldRows
 from objstore.proxy.consistency import database_timestamps
 from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.handlers import object_change
@@ -37,12 +38,16 @@ from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.read import object_quorum
 from objstore.proxy.write import timestamps
+from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.replication.databases import replicator
 from objstore.ring import moves
 from objstore.runtime import green
 from objstore.storage import resolve
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
+from objstore.storage.packed.batch import RecordWrites
+from objstore.storage.packed.compaction import Compaction
+from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
@@ -251,7 +256,46 @@ def _intents_ignored() -> None:
     delivery.recovered_event = lambda *_: None
 
 
+def _batch_unsynced() -> None:
+    """A batch of records is acknowledged before its volume is synced."""
+    commit = RecordWrites.finish
+
+    def unsynced(self: RecordWrites, *arguments: Any) -> None:
+        SimFs.unsynced.add(fd := self._transaction._file.fd)
+        try:
+            commit(self, *arguments)
+        finally:
+            SimFs.unsynced.discard(fd)
+
+    RecordWrites.finish = unsynced
+
+
+def _held_rows_dropped() -> None:
+    """An object server forgets a row that the proxy has not confirmed."""
+    HeldRows._defer = lambda self, batch: batch.change.end()
+
+
+def _rows_confirmed_unsent() -> None:
+    """The proxy confirms a row to the object servers although it has not sent it."""
+    BatchedWrite._send_row = lambda self, channels, fields: list(self._plan.rows.members)
+
+
+def _lost_records_unnoticed() -> None:
+    """A drive that has lost records stays in sync."""
+    Recovery._mark_stale = lambda self: None
+
+
+def _compaction_copies_nothing() -> None:
+    """Compaction frees a range without copying its live records."""
+    Compaction._move = lambda *_: None
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
+    "batch unsynced": _batch_unsynced,
+    "held rows dropped": _held_rows_dropped,
+    "rows confirmed unsent": _rows_confirmed_unsent,
+    "lost records unnoticed": _lost_records_unnoticed,
+    "compaction copies nothing": _compaction_copies_nothing,
     "own clock ends retention": _own_clock_ends_retention,
     "locks checked early": _locks_checked_early,
     "events stored later": _events_stored_later,

@@ -8,9 +8,13 @@ from __future__ import annotations
 import copy
 import os
 import random
-from collections.abc import Iterator
+import shutil
+from collections import Counter
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+import eventlet
 
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import Timestamp
@@ -18,11 +22,13 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.memory.drive import memory_drive
-from objstore.storage.packed.log import Log
+from objstore.storage.packed import compaction, log, recovery, tail
+from objstore.storage.packed.index import Index
+from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of
 from objstore.storage.resolve import DATA, data_name
-from tests.sim.disk import SimFs
-from tests.sim.host import HOST
+from tests.sim.disk import SimFs, with_effect
+from tests.sim.host import HOST, current_process
 from tests.support.durability import ByChance, Content
 
 
@@ -78,14 +84,54 @@ class PackedStore(FileStore):
 
     diskfile_module = "egg:objstore#packed"
 
+    def __init__(self) -> None:
+        self.events = Counter[str]()
+
+    def install(self) -> None:
+        """Makes the few objects of a run enough for merges, new volumes, compactions and rebuilds of several steps."""
+        tail.RECORDS_MAX, log.VOLUME_BYTES_MIN = 4, 1500
+        compaction.ACTIVE_DEAD_BYTES_MIN, compaction.STEP_RECORDS, recovery.STEP_RECORDS = 500, 3, 12
+        SimFs.write_at, SimFs.punch_hole = with_effect("write_at", "overwrite"), with_effect("punch_hole", "overwrite")
+        Index.merge = self._traced(Index.merge, "merges its tail")
+        compaction.Compaction._compact = self._traced(compaction.Compaction._compact, "compacts a volume")
+        recovery.Recovery._mark_stale = self._traced(recovery.Recovery._mark_stale, "has lost records")
+
+    def _traced(self, method: Callable[..., Any], text: str) -> Callable[..., Any]:
+        def traced(*arguments: Any) -> Any:
+            self.events[text] += 1
+            HOST.trace(f"{getattr(current_process(), 'name', 'the simulator')}: a log {text}")
+            return method(*arguments)
+
+        return traced
+
+    def lose_records(self, drive: Path, chance: random.Random) -> None:
+        """Durably removes the log of policy 0, or one of its files, or the end of a volume."""
+        directory = Path(DriveDirectories(str(drive)).packed(0))
+        volumes = [path for path in sorted(directory.glob("*.v1")) if path.stat().st_size]
+        if not volumes:
+            return
+        what = chance.choice(("the log", "a volume", "the end of a volume", "the index"))
+        HOST.trace(f"{drive.name} loses {what}")
+        volume = chance.choice((volumes[-1], chance.choice(volumes)))
+        if what == "the log":
+            shutil.rmtree(directory)
+        elif what == "the end of a volume":
+            with volume.open("r+b") as file:
+                file.truncate(chance.randrange(volume.stat().st_size))
+                SimFs.shadow.file_synced(file.fileno())
+        else:
+            for path in [volume] if what == "a volume" else directory.glob("index-*"):
+                path.unlink()
+        SimFs.shadow.directory_synced(str(directory.parent if what == "the log" else directory))
+
     def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
         names = {(each.partition, each.hash_hex): each.names for each in super().replicas(drive, policy_index)}
-        log = _log_of(drive, policy_index)
-        if (view := log.view()) is not None:
+        found = _log_of(drive, policy_index)
+        if (view := found.view()) is not None:
             for key, row in view.partition_rows(0, 0).items():
-                place = str(int.from_bytes(key[:4]) >> 32 - log.power()), key.hex()
+                place = str(int.from_bytes(key[:4]) >> 32 - found.power()), key.hex()
                 names[place] = sorted({*names.get(place, ()), *names_of(row)})
-        return iter([StoredReplica(*place, found) for place, found in sorted(names.items())])
+        return iter([StoredReplica(*place, each) for place, each in sorted(names.items())])
 
     def lose(self, drive: Path, timestamp: Timestamp) -> None:
         super().lose(drive, timestamp)
@@ -111,7 +157,13 @@ class PackedStore(FileStore):
 def _log_of(drive: Path, policy_index: int) -> Log:
     ring = drive.parents[1] / "etc" / f"{policy_directory('object', policy_index)}.ring.gz"
     power = load(ring).part_power
-    return Log(SimFs(), SystemClock(), DriveDirectories(str(drive)), policy_index, lambda: power)
+    found = Log(SimFs(), SystemClock(), DriveDirectories(str(drive)), policy_index, lambda: power)
+    while True:
+        try:
+            found.checked_view()
+            return found
+        except Rebuilding:
+            eventlet.sleep(0.01)
 
 
 class MemoryStore:

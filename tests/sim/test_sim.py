@@ -67,6 +67,16 @@ LOCKS_CAUGHT_BY = {"own clock ends retention": "1..10", "locks checked early": "
 """Mutations of object lock, and seeds."""
 MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
+PACKED_CAUGHT_BY = {
+    "batch unsynced": ("deep", "1..40"),
+    "held rows dropped": ("deep", "1..60"),
+    "rows confirmed unsent": ("plain", "1..20"),
+    "compaction copies nothing": ("plain", "1..20"),
+    "lost records unnoticed": ("reads", "1..60", "--faults", "in-turns"),
+}
+"""Mutations of write batches and of the packed engine, with the mix, the seeds and further options."""
+CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
+"""The problems that no check has found. A mutation that only causes one of them shows nothing about the checks."""
 
 
 def simulate(*arguments):
@@ -75,14 +85,17 @@ def simulate(*arguments):
     )
 
 
-def assert_noticed(mutation, mix, seeds):
-    found = simulate("--mix", mix, "--mutation", mutation, "--seeds", seeds, "--failures", "1")
-    assert found.returncode == 1 and ", 1 failed: " in found.stdout, found.stdout[-3_000:] + found.stderr[-3_000:]
+def assert_noticed(mutation, mix, seeds, *options):
+    """Asserts that a check, and not a crash of the run, fails a seed that passes without the mutation."""
+    found = simulate("--mix", mix, "--mutation", mutation, "--seeds", seeds, "--failures", "1", *options)
+    output = found.stdout[-3_000:] + found.stderr[-3_000:]
+    problems = re.findall(r"^seed (\d+): (.*)", found.stdout, re.MULTILINE)
+    assert found.returncode == 1 and [text for _, text in problems if not text.startswith(CRASHES)], output
+    passes("--mix", mix, "--seed", problems[0][0], *options)
 
 
-def assert_heard(mix, mutation, faults):
-    found = simulate("--mix", mix, "--mutation", mutation, "--faults", faults, "--seeds", "1..60", "--failures", "1")
-    assert found.returncode == 1 and "--seed" in found.stdout, found.stdout[-3_000:] + found.stderr[-3_000:]
+def assert_heard(mix, mutation, faults, *options):
+    assert_noticed(mutation, mix, "1..60", "--faults", faults, *options)
 
 
 def passes(*arguments):
@@ -93,6 +106,32 @@ def passes(*arguments):
 
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
     assert "2 seeds, 0 failed" in passes("--seeds", "1..2")
+
+
+def test_the_cluster_heals_on_the_packed_engine_which_merges_and_compacts_meanwhile():
+    trace = passes("--engine", "packed", "--seed", "1", "--trace")
+    assert "a log merges its tail" in trace and "a log compacts a volume" in trace
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies", "events", "lifecycle"])
+def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
+    assert "10 seeds, 0 failed" in passes("--engine", "packed", "--mix", mix, "--seeds", "2..11", "--jobs", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("mix", "faults"),
+    [("reads", "in-turns"), ("reads", "3"), ("race", "busy,clocks"), ("moves", "none"), ("locks", "busy,killed")],
+)
+def test_strong_consistency_holds_on_the_packed_engine(mix, faults):
+    passes("--engine", "packed", "--mix", mix, "--faults", faults, "--seeds", "1..6", "--jobs", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", PACKED_CAUGHT_BY)
+def test_mutations_of_write_batches_and_of_the_packed_engine_are_noticed(mutation):
+    assert_noticed(mutation, *PACKED_CAUGHT_BY[mutation], "--engine", "packed")
 
 
 def test_the_cluster_heals_on_the_memory_engine():
@@ -251,5 +290,6 @@ def test_the_loss_of_a_locked_version_is_noticed(mutation):
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
     caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
+    caught |= PACKED_CAUGHT_BY
     known = re.findall(r'^    "(.+)": _\w+,$', (ROOT / "tests/sim/mutations.py").read_text(), re.MULTILINE)
     assert sorted(known) == sorted(caught)

@@ -15,6 +15,7 @@ import eventlet
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import REPLICATORS, Node
+from tests.sim.stores import PackedStore
 from tests.sim.told import CLOCKS_APART_S
 from tests.sim.world import World
 
@@ -165,8 +166,8 @@ class Troubles:
     def in_turns(self, chance: random.Random) -> None:
         """Fails three nodes in sequence.
 
-        The first misses some writes. The victim then loses them, because its drives are emptied or restored. The node
-        that still has them is then unresponsive.
+        The first misses some writes. The victim then loses them, because its drives are emptied or restored, or lose
+        a part of their log. The node that still has them is then unresponsive.
         """
         behind, silent = chance.sample([node for node in self._world.nodes if node is not self.victim], 2)
         proxies = [proxy.name for proxy in self._world.proxies]
@@ -174,7 +175,10 @@ class Troubles:
         saved = self.victim.saved()
         self._block(chance, {(proxy, behind.name) for proxy in proxies})
         self.victim.crash(has_power_cut=True)
-        if chance.random() < 0.5:
+        if isinstance(store := self.victim.store, PackedStore) and chance.random() < 0.6:
+            for disk in self.victim.disks:
+                store.lose_records(self.victim.root / disk, chance)
+        elif chance.random() < 0.5:
             self.victim.restore(saved)
         else:
             for disk in self.victim.disks:

@@ -16,7 +16,7 @@ from objstore.ring.model import Ring
 from tests.sim.host import HOST, Process
 from tests.sim.network import Network
 from tests.sim.nodes import PORTS, Node, make_proxy
-from tests.sim.stores import STORES
+from tests.sim.stores import STORES, PackedStore
 
 PART_POWER = 3
 SWIFT_CONF = """[swift-hash]
@@ -80,6 +80,8 @@ class World:
 
     def start(self, consistency: str = "available") -> None:
         self.network.install()
+        if isinstance(self.store, PackedStore):
+            self.store.install()
         for node in self.nodes:
             node.make()
             node.skew_s = HOST.random.choice(self._skews_s)
