@@ -3,7 +3,7 @@
 import json
 import os
 import subprocess
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
 
 import pytest
@@ -12,6 +12,7 @@ from objstore.cluster.status.report import daemon_rows
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk import failed_drives
+from objstore.storage.inspection import packed_records
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.faulty_drive import EVERYTHING, READS, SYNCS, WRITES, FaultyDrive
 from tests.support.machines import Machine
@@ -30,16 +31,18 @@ DAEMONS = {
     "account": ("account-replicator", "account-auditor"),
 }
 KEPT = {f"/kept/{number}": os.urandom(SIZES[number % 3]) for number in range(6)}
+ENGINES = {"files": "egg:swift#replication.fs", "packed": "egg:objstore#packed"}
 _numbers = count()
 
 
 @contextmanager
-def running(root):
+def running(root, engine):
     """A machine with the drives root/drives/a to d, and some objects."""
     ports = PortBlock()
     machine = Machine(root, 1, ports, None, reads_drives=True)
     machine.drives = [root / "drives" / name for name in "abcd"]
     try:
+        machine.use_engine(ENGINES[engine])
         for kind, daemons in DAEMONS.items():
             for daemon in daemons:
                 machine.configure(daemon, "interval", 5, kind=kind)
@@ -53,15 +56,15 @@ def running(root):
         ports.release()
 
 
-@pytest.fixture(scope="module")
-def faulty(tmp_path_factory):
+@pytest.fixture(scope="module", params=["packed", pytest.param("files", marks=pytest.mark.long)])
+def faulty(request, tmp_path_factory):
     """(machine, its drive on FUSE)"""
     root = tmp_path_factory.mktemp("faulty")
     with ExitStack() as stack:
         drive = stack.enter_context(FaultyDrive(root / "drives" / BAD, root / "backing"))
         for name in "bcd":
             stack.enter_context(Mount(root, root / "drives" / name, "tmpfs", 256 << 20))
-        yield stack.enter_context(running(root)), drive
+        yield stack.enter_context(running(root, request.param)), drive
 
 
 def expect(machine, status, method, path="", body=None, headers=None):
@@ -148,7 +151,13 @@ def goes_on_without_the_drive(machine):
 def comes_back(machine, directory, missed):
     until(lambda: statuses_of_the_bad_drive(machine) == {404}, "the drive is served again", poll_s=0.5)
     until(lambda: BAD not in out_of_service(machine), "status no longer names the drive")
-    until(lambda: list(directory.glob(f"objects/*/*/{missed}/*.data")), "the drive has caught up", poll_s=0.5)
+    until(lambda: has_object(directory, missed), "the drive has caught up", poll_s=0.5)
+
+
+def has_object(directory, hash_hex):
+    with suppress(OSError):  # The log is being recovered.
+        return any(directory.glob(f"objects/*/*/{hash_hex}/*.data")) or packed_records(directory, 0, hash_hex)
+    return False
 
 
 @pytest.mark.long_except("everything hangs")
@@ -192,13 +201,14 @@ def test_no_event_loop_has_made_a_call_to_the_drive(faulty):
 
 
 @pytest.mark.long
-def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path):
+@pytest.mark.parametrize("engine", ENGINES)
+def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path, engine):
     fsfreeze = programs({"fsfreeze": "util-linux"})["fsfreeze"]
     frozen = tmp_path / "drives" / BAD
     with ExitStack() as stack:
         for name in "abcd":
             stack.enter_context(Mount(tmp_path, tmp_path / "drives" / name, "ext4", 256 << 20))
-        machine = stack.enter_context(running(tmp_path))
+        machine = stack.enter_context(running(tmp_path, engine))
         subprocess.run([fsfreeze, "-f", frozen], check=True)
         try:
             missed = goes_on_without_the_drive(machine)
