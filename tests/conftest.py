@@ -35,6 +35,15 @@ def _patch_sockets_of_other_processes() -> None:
 green.patch_sockets = _patch_sockets_of_other_processes
 
 
+def pytest_addoption(parser):
+    parser.addoption(
+        "--engine",
+        choices=("files", "memory", "packed"),
+        default="",
+        help="the storage engine of the cluster that tests/functional or tests/s3 starts (memory: only the former)",
+    )
+
+
 def pytest_configure(config):
     config.addinivalue_line("markers", "drive_threads: the module's disk calls never run in the hub (inline_drives.py)")
     if tiers.is_default(config):

@@ -36,12 +36,13 @@ TRAFFIC_KEY = "cluster_traffic"
 EXEMPT_KEY = "unauthenticated_hosts"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
 _POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
+ENGINE_KEY = "diskfile_module"
+ENGINE_MODULES = {FILE_ENGINE: "", PACKED_ENGINE: "egg:objstore#packed", UNPACKING_ENGINE: "egg:objstore#unpacking"}
+"""The value of ENGINE_KEY that commands write for each engine."""
 _ENGINES = {
-    "": FILE_ENGINE,
+    **{module: engine for engine, module in ENGINE_MODULES.items()},
     "egg:swift#replication.fs": FILE_ENGINE,
     "egg:objstore#replication.fs": FILE_ENGINE,
-    "egg:objstore#packed": PACKED_ENGINE,
-    "egg:objstore#unpacking": UNPACKING_ENGINE,
     # This engine loses every object when its process ends, so no message or sample offers it to operators.
     "egg:objstore#testing.memory": MEMORY_ENGINE,
 }
@@ -110,8 +111,8 @@ class PolicySettings(Settings):
     diskfile_module: str = setting(
         "",
         text,
-        "The storage engine: empty for Swift's layout, or the experimental egg:objstore#packed.",
-        advanced=True,
+        "The storage engine: empty for Swift's layout, or egg:objstore#packed, which stores small objects in large "
+        "files. egg:objstore#unpacking is the step between them. Change it with `objstore engine`.",
     )
 
 

@@ -14,6 +14,8 @@ LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
 FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"
 """The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
+OFFERED_ENGINES = (PACKED_ENGINE, FILE_ENGINE)
+"""The engines that an operator can choose."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ import pytest
 
 from tests.browser.conftest import restless_cluster
 from tests.support.cluster import until
+from tests.support.drive_objects import DriveObjects
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +38,7 @@ def test_a_drive_is_replaced_and_the_new_one_filled(operator, cluster):
     until(lambda: partitions(operator.page(), "d2") is not None, "the new drive is there")
     # The other node's d1 has a copy of everything.
     until(lambda: partitions(operator.page(), "d2") == partitions(operator.page(), "d1") > 0, "it has everything")
-    until(lambda: len(list((where / "nodes" / "n1" / "d2").rglob("*.data"))) == 12, "all objects are there")
+    until(lambda: len(DriveObjects(where / "nodes" / "n1" / "d2").bodies()) == 12, "all objects are there")
     assert (
         'author="cluster:admin" did="drive replace n1 d1 d2"' in cluster.directory.log_file("changes", "-").read_text()
     )

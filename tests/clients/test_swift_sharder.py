@@ -113,7 +113,7 @@ class Site:
 
 @pytest.fixture(params=["strong", "available"])
 def site(request, tmp_path):
-    cluster = Cluster(tmp_path / "ours", nodes=3, part_power=3, consistency=request.param).init()
+    cluster = Cluster(tmp_path / "ours", nodes=3, part_power=3, consistency=request.param, engine="files").init()
     cluster.configure_cluster("objstore", "unauthenticated_hosts", "127.0.0.1")
     cluster.wait_for_slow_nodes()
     cluster.configure("app:container-server", "report_interval", 0, kind="container")

@@ -15,7 +15,7 @@ BODY = bytes(range(256)) * 40
 
 @pytest.fixture
 def cluster(tmp_path):
-    made = Cluster(tmp_path / "cluster", part_power=4, consistency="available").init()
+    made = Cluster(tmp_path / "cluster", part_power=4, consistency="available", engine="files").init()
     made.configure("object-replicator", "interval", 1, kind="object")
     made.configure("object-auditor", "interval", 1, kind="object")
     made.configure("object-auditor", "files_per_second", 0, kind="object")

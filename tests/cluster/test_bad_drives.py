@@ -13,6 +13,7 @@ from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk import failed_drives
 from tests.support.cluster import PATIENCE_S, TODAY, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.faulty_drive import EVERYTHING, READS, SYNCS, WRITES, FaultyDrive
 from tests.support.machines import Machine
 from tests.support.mounts import Mount
@@ -148,7 +149,8 @@ def goes_on_without_the_drive(machine):
 def comes_back(machine, directory, missed):
     until(lambda: statuses_of_the_bad_drive(machine) == {404}, "the drive is served again", poll_s=0.5)
     until(lambda: BAD not in out_of_service(machine), "status no longer names the drive")
-    until(lambda: list(directory.glob(f"objects/*/*/{missed}/*.data")), "the drive has caught up", poll_s=0.5)
+    drive = DriveObjects(directory)
+    until(lambda: missed in (hash_hex for _, hash_hex in drive.all()), "the drive has caught up", poll_s=0.5)
 
 
 @pytest.mark.long_except("everything hangs")

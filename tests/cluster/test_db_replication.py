@@ -18,6 +18,7 @@ from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.proof import proven
 
 pytestmark = pytest.mark.cluster
@@ -236,7 +237,7 @@ def test_a_deleted_account_is_reaped_though_a_node_was_away(tmp_path):
         for replicas in containers:
             replicas.wait(lambda: replicas.listings() == [404] * 3, "the containers are gone")  # noqa: B023
         nodes = [cluster.device_path(node) for node in cluster.nodes]
-        account.wait(lambda: not any(list(node.rglob("*.data")) for node in nodes), "no object is left on any disk")
+        account.wait(lambda: not any(DriveObjects(node).bodies() for node in nodes), "no object is left on any disk")
 
         def is_deleted(node):
             answer = account.ask(node, "HEAD", query="")

@@ -10,6 +10,7 @@ import pytest
 from objstore.cli.doctor.drives import check_drives
 from objstore.cluster.local.servers import read_servers
 from tests.support.cluster import Cluster, objstore, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.machines import Machines
 from tests.support.neighbours import address_of, reasons, stored, swap
 from tests.support.rounds import MENDING, Part, Rounds
@@ -89,7 +90,7 @@ def test_a_foreign_drive_is_left_untouched_and_an_empty_one_is_taken(cluster, fo
             shutil.rmtree(entry)
         rounds.run(MENDING)
     assert reasons(cluster, "disk") == []
-    assert len(list(drive.rglob("*.data"))) == 2
+    assert len(DriveObjects(drive).bodies()) == 2
 
 
 def test_drive_add_refuses_a_drive_that_is_in_use_or_foreign(cluster, foreign_drive):

@@ -12,6 +12,7 @@ from objstore.cli.ring_builder.command import main as ring_builder
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, objstore, until
+from tests.support.drive_objects import DriveObjects
 
 pytestmark = pytest.mark.cluster
 
@@ -50,7 +51,7 @@ class Client:
 
 
 def places(cluster: Cluster, name: str) -> dict[Path, list[str]]:
-    """Directory of an object's primaries → files there, by the ring as it is now."""
+    """Returns the names of an object's files and records on each of its current primaries."""
     secrets, ring = load_cluster(cluster.directory.etc).secrets, load(cluster.directory.etc / "object.ring.gz")
     digest = secrets.digest("AUTH_admin", "c", name)
     partition, found = ring.partition(digest), {}
@@ -60,10 +61,8 @@ def places(cluster: Cluster, name: str) -> dict[Path, list[str]]:
             for each in cluster.directory.etc.glob("*/object-server.conf")
             if f"= {node.address[1]}\n" in each.read_text()
         ]
-        directory = (
-            cluster.device_path(path.name, node.name) / "objects" / str(partition) / digest.hex()[-3:] / digest.hex()
-        )
-        found[directory] = sorted(each.name for each in directory.glob("*"))
+        drive = cluster.device_path(path.name, node.name)
+        found[drive] = DriveObjects(drive).names(partition, digest.hex())
     return found
 
 
@@ -79,7 +78,7 @@ def has_its_share(cluster: Cluster, node: str, device: str) -> bool:
     (device_id,) = [d.id for d in ring.devices if d is not None and (d.port, d.device) == (port, device)]
     wanted = {str(p) for row in ring.rows for p, held in enumerate(row) if held == device_id}
     assert wanted
-    return wanted <= {path.name for path in (cluster.device_path(node, device) / "objects").glob("[0-9]*")}
+    return wanted <= DriveObjects(cluster.device_path(node, device)).partitions()
 
 
 def let_an_hour_pass(cluster: Cluster) -> None:
@@ -99,7 +98,8 @@ def change(cluster: Cluster, *words: object) -> dict:
 
 
 def partitions(device: Path) -> int:
-    return sum(1 for kind in ("objects", "containers", "accounts") for _ in (device / kind).glob("[0-9]*"))
+    databases = [path for kind in ("containers", "accounts") for path in (device / kind).glob("[0-9]*")]
+    return len(DriveObjects(device).partitions()) + len(databases)
 
 
 @pytest.mark.long

@@ -1,16 +1,14 @@
 """Expired objects, and only those, leave listings and drives, even if nodes are down meanwhile."""
 
-import glob
 import json
 import time
-from contextlib import suppress
-from pathlib import Path
 
 import pytest
 
 from objstore.daemon import recon
 from tests.cluster.test_replication import Disks
 from tests.support.cluster import Cluster, until
+from tests.support.drive_objects import DriveObjects
 
 pytestmark = pytest.mark.cluster
 
@@ -26,13 +24,9 @@ def make_cluster(tmp_path, **intervals):
 
 
 def bodies(cluster, nodes=None):
-    """What stands in the data files of some nodes, or of all."""
-    found = set()
-    for node in cluster.nodes if nodes is None else nodes:
-        for name in glob.glob(f"{cluster.device_path(node)}/objects/*/*/*/*.data"):
-            with suppress(FileNotFoundError):
-                found.add(Path(name).read_bytes())
-    return found
+    """Returns the live bodies on some nodes, or on all."""
+    drives = map(cluster.device_path, cluster.nodes if nodes is None else nodes)
+    return {body for drive in drives for body in DriveObjects(drive).bodies()}
 
 
 def names_listed(cluster):
@@ -100,4 +94,4 @@ def test_a_replica_that_missed_a_longer_life_cannot_end_the_object(tmp_path):
         assert not any(name.endswith(".meta") for name in disks.names(behind, "o"))
         until(lambda: count_of(cluster, "missing"), "an expirer has looked at the old entry", PATIENCE_S)
         assert cluster.request("GET", "/c/o", None, {"X-Newest": "true"})[2] == b"precious"
-        assert glob.glob(f"{cluster.directory.nodes}/*/*/objects/*/*/*/*.ts") == []
+        assert not any(name.endswith(".ts") for node in cluster.nodes for name in disks.names(node, "o"))

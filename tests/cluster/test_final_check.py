@@ -16,7 +16,7 @@ pytestmark = pytest.mark.cluster
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("check") / "c") as scene:
+    with started(tmp_path_factory.mktemp("check") / "c", engine="files") as scene:
         scene.ledger.container("c")
         for name in ("a", "b"):
             scene.ledger.put("c", name, name.encode() * 100)

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from tests.support.cluster import PATIENCE_S, TODAY, Cluster, until
+from tests.support.drive_objects import DriveObjects
 
 pytestmark = pytest.mark.long
 
@@ -26,7 +27,7 @@ def test_an_unmounted_drive_gets_no_writes_and_catches_up_when_it_returns(tmp_pa
         return subprocess.run(words, capture_output=True, text=True, check=check, timeout=PATIENCE_S).stdout
 
     def objects_on(drive):
-        return len(run("find", drive, "-path", "*/objects/*", "-name", "*.data", check=False).splitlines())
+        return len(DriveObjects(f"/proc/{within[2]}/root{drive}").bodies())
 
     def put(name):
         assert cluster.request("PUT", f"/box/{name}", name.encode())[0] == 201

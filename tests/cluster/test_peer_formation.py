@@ -14,6 +14,7 @@ from objstore.consistency.sync_state import DIRECTORY as SYNC_STATE
 from objstore.ring.formats.ring_file import load
 from tests.support import helm_chart
 from tests.support.cluster import until
+from tests.support.drive_objects import DriveObjects
 from tests.support.namespaces import Network, why_not
 from tests.support.pods import Pod
 
@@ -252,6 +253,6 @@ def test_a_longer_list_adds_the_node(running):
     running.start(a)
     assert len(cluster_ids(a, b, c, d)) == 1
     assert [node.name for node in members.read(a.directory.etc).nodes] == list(running.names)
-    until(lambda: any(drive(d).glob("objects/*/*/*/*.data")), "objects move to the new node", BACKFILL_S, 1)
+    until(lambda: DriveObjects(drive(d)).bodies(), "objects move to the new node", BACKFILL_S, 1)
     running.store(d, "on four nodes")
     running.check(a, b, c)

@@ -13,6 +13,7 @@ from objstore.core.traffic import TrafficMode
 from tests.cluster.test_peer_formation import AUTH, BACKFILL_S, Release, drive, is_in_sync
 from tests.replay.client import Outgoing, exchange
 from tests.support.cluster import PATIENCE_S, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.machines import Machines
 from tests.support.namespaces import Network, why_not
 from tests.support.secrets_scan import exposures
@@ -78,7 +79,7 @@ def test_encrypted_peers_refill_a_node_that_returns_empty_at_another_address(rel
     assert modes(a, b, c) == {TrafficMode.ENCRYPTED}
     assert status_without_proof(release, a, c) == 401
     until(lambda: is_in_sync(c), "the drive is backfilled", BACKFILL_S, 1)
-    assert len(list(drive(c).glob("objects/*/*/*/*.data"))) == len(release.stored)
+    assert len(DriveObjects(drive(c)).bodies()) == len(release.stored)
     for pod in a, b, c:
         assert "applies only to a new cluster" not in pod.output()
         assert not exposures(pod, AUTH["clusterSecret"], read_key(pod.directory.etc).key.hex())

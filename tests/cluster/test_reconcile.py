@@ -1,10 +1,10 @@
 """Both sides of a partition create a container with different policies. All objects end up in one policy."""
 
-import glob
 
 import pytest
 
 from tests.support.cluster import Cluster, until
+from tests.support.drive_objects import DriveObjects
 
 pytestmark = pytest.mark.cluster
 
@@ -45,6 +45,8 @@ def test_objects_of_both_halves_are_found_after_the_split(tmp_path):
         until(is_reconciled, "both objects are read", PATIENCE_S)
         assert cluster.request("HEAD", "/c")[1]["x-storage-policy"] == "gold"
         assert cluster.request("HEAD", "/c/of-tin")[1]["x-object-meta-a"] == "b"
-        left = f"{cluster.directory.nodes}/*/*/objects-1/*/*/*/*.data"
-        until(lambda: not glob.glob(left), "no copy is left in the policy that lost", PATIENCE_S)
+        drives = [DriveObjects(cluster.device_path(node), 1) for node in cluster.nodes]
+        until(
+            lambda: not any(drive.bodies() for drive in drives), "no copy is left in the policy that lost", PATIENCE_S
+        )
         until(lambda: cluster.request("GET", "/c")[2].split() == [b"of-gold", b"of-tin"], "both are listed", PATIENCE_S)

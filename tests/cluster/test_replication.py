@@ -16,6 +16,7 @@ import pytest
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
+from tests.support.drive_objects import DriveObjects
 
 pytestmark = pytest.mark.cluster
 
@@ -62,16 +63,12 @@ class Disks:
         return other
 
     def names(self, node: str, name: str) -> list[str]:
-        directory = self.directory(node, name)
-        try:
-            return sorted(path.name for path in directory.iterdir())
-        except FileNotFoundError:
-            return []
+        digest = self.digest(name)
+        return DriveObjects(self.cluster.device_path(node)).names(self.ring.partition(digest), digest.hex())
 
     def body(self, node: str, name: str) -> bytes | None:
-        for path in self.directory(node, name).glob("*.data"):
-            return path.read_bytes()
-        return None
+        digest = self.digest(name)
+        return DriveObjects(self.cluster.device_path(node)).body(self.ring.partition(digest), digest.hex())
 
     def is_home(self, name: str) -> bool:
         """Whether all primaries have the same files, some, and the handoff has none."""

@@ -19,7 +19,7 @@ BODY = bytes(range(256)) * 1200
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
-    with started(tmp_path_factory.mktemp("disks") / "c") as scene:
+    with started(tmp_path_factory.mktemp("disks") / "c", engine="files") as scene:
         yield scene
 
 

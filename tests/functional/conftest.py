@@ -33,15 +33,13 @@ def pytest_addoption(parser):
     group = parser.getgroup("swift", "the endpoint of tests/functional")
     group.addoption("--auth-url", default=None, help="where tokens are given; without it a cluster of ours is started")
     group.addoption("--swift-users", default=None, help="TOML file of users (tests/functional/conftest.py)")
-    group.addoption(
-        "--engine", choices=("files", "memory", "packed"), default="files", help="the storage engine of our cluster"
-    )
 
 
 def pytest_collection_modifyitems(config, items):
-    """Tests that start their own servers do not use --engine, so a run on another engine leaves them out."""
-    if config.getoption("--engine", default=None) in ("memory", "packed"):
-        items[:] = [item for item in items if "our_cluster" in item.fixturenames]
+    """Tests that start their own servers do not use --engine, so a run that names an engine leaves them out."""
+    if config.getoption("--engine"):
+        here = Path(__file__).parent
+        items[:] = [item for item in items if "our_cluster" in item.fixturenames or here not in item.path.parents]
 
 
 @pytest.fixture(scope="package")
@@ -52,12 +50,19 @@ def our_cluster(request, tmp_path_factory):
         return
     # What several copies change is no matter of the API. Recorded conversations are played to a cluster that has them.
     folder = tmp_path_factory.mktemp("functional")
-    # The other engines get three, so that their replicators have peers and their writes need a quorum.
-    engine = request.config.getoption("--engine", default="files")
+    # A run that names an engine gets three, so that its replicators have peers and its writes need a quorum.
+    engine = request.config.getoption("--engine")
     is_in_memory = engine == "memory"
-    count = 1 if engine == "files" else 3
+    count = 3 if engine else 1
     policies = (f"gold:{count}", f"silver:{count}")
-    cluster = Cluster(folder / "cluster", nodes=count, replicas=count, policies=policies, reads_drives=True)
+    cluster = Cluster(
+        folder / "cluster",
+        nodes=count,
+        replicas=count,
+        policies=policies,
+        reads_drives=True,
+        engine="" if is_in_memory else engine,
+    )
     for name, key, group in USERS.values():
         cluster.add_user(name, key, *([group] if group else []))
     with_optional_filters(cluster)
@@ -65,8 +70,6 @@ def our_cluster(request, tmp_path_factory):
     if is_in_memory:
         use_memory_engine(cluster, interval_s=10)
         cluster.wait_for_slow_nodes()
-    elif engine == "packed":
-        cluster.use_engine("egg:objstore#packed")
     with cluster:
         yield cluster
     assert not (is_in_memory and object_files(cluster))

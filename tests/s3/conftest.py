@@ -89,7 +89,8 @@ def endpoint(request, tmp_path_factory):
             yield address
         return
     # What several copies change is no matter of the API.
-    cluster = Cluster(tmp_path_factory.mktemp("s3") / "cluster", nodes=1, replicas=1, reads_drives=True)
+    engine = request.config.getoption("--engine")
+    cluster = Cluster(tmp_path_factory.mktemp("s3") / "cluster", nodes=1, replicas=1, reads_drives=True, engine=engine)
     for name, key in USERS.values():
         cluster.add_user(name, key, ".admin")
     add_named_keys(cluster, KMS_KEY)

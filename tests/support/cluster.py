@@ -120,19 +120,21 @@ class Cluster:
         program: Sequence[str | Path] = TODAY,
         consistency: str = "",
         reads_drives: bool = False,
+        engine: str = "",
     ) -> None:
         """Stores the options.
 
         consistency: "available" for tests that fail more replicas than a majority tolerates, or "" for the default.
         reads_drives: Whether the proxy reads local drives directly, as in a new cluster. Otherwise it sends every read
         to the object servers, as if each node were a separate machine, so that their faults are visible.
+        engine: "files" for tests that rely on Swift's layout, or "" for the default of a new cluster.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
         self._arguments += ["--proxy-workers", proxy_workers]
         for policy in policies:
             self._arguments += ["--policy", policy]
-        self._arguments += options
+        self._arguments += [*options, *(["--engine", engine] if engine else [])]
         self.within = tuple(within)
         self.program = program
         self._consistency = consistency

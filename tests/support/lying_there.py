@@ -6,10 +6,10 @@ The module only reads the drives and sends no requests. A Place is one drive of 
 from __future__ import annotations
 
 import hashlib
-import os
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from objstore.cluster.local.servers import ServerFile
@@ -20,11 +20,12 @@ from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import Absent
+from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.audit import examine
 from objstore.storage.files.layout import DeviceLayout
-from objstore.storage.replicas import AuditFailure
+from objstore.storage.replicas import AuditFailure, DamagedObject
 from objstore.storage.resolve import resolve
+from tests.support.drive_objects import DriveObjects, hash_directories, listed
 
 _BLOCK = 1 << 20
 
@@ -136,8 +137,10 @@ class Disks:
     def _objects(self, index: int, ring: Ring, reads_bodies: bool) -> Iterable[Copies]:
         found: dict[tuple[str, str], Copies] = {}
         for place in self.places(ring):
-            for partition, hash_hex, directory in _hash_directories(DeviceLayout(place.path).data(index)):
-                names = _in_effect(directory)
+            drive = DriveObjects(place.path, index)
+            for partition, hash_hex in drive.all():
+                parts = drive.parts(partition, hash_hex)
+                names = _in_effect(parts.names)
                 if not names:
                     continue
                 copies = found.get((partition, hash_hex))
@@ -147,15 +150,19 @@ class Disks:
                 copies.names[place] = names
                 if reads_bodies and any(name.endswith(".data") for name in names):
                     address = ObjectAddress(place.device, partition, index, "", hash_hex)
-                    copies.bodies[place] = _judged(self.cluster, directory, address)
+                    copies.bodies[place] = _judged(
+                        partial(drive.open, partition, hash_hex)
+                        if parts.row
+                        else partial(examine, Fs(), self.cluster.secrets, parts.directory, address)
+                    )
         return found.values()
 
     def databases(self, kind: str) -> list[Database]:
         ring = self.rings[kind]
         found: dict[tuple[str, str], Database] = {}
         for place in self.places(ring):
-            for partition, hash_hex, directory in _hash_directories(f"{place.path}/{kind}s"):
-                files = [name for name in _listed(directory) if name.endswith(".db")]
+            for partition, hash_hex, directory in hash_directories(f"{place.path}/{kind}s"):
+                files = [name for name in listed(directory) if name.endswith(".db")]
                 if not files:
                     continue
                 database = found.get((partition, hash_hex))
@@ -182,35 +189,18 @@ class Disks:
         ]
 
 
-def _hash_directories(top: str) -> Iterator[tuple[str, str, str]]:
-    """Yields (partition, hash, directory), tolerating concurrent writes and removals."""
-    for partition in _listed(top):
-        if partition.isdigit():
-            for suffix in _listed(f"{top}/{partition}"):
-                if len(suffix) == 3:
-                    for hash_hex in _listed(f"{top}/{partition}/{suffix}"):
-                        yield partition, hash_hex, f"{top}/{partition}/{suffix}/{hash_hex}"
-
-
-def _listed(directory: str) -> list[str]:
-    try:
-        return os.listdir(directory)
-    except (FileNotFoundError, NotADirectoryError):
-        return []
-
-
-def _in_effect(directory: str) -> tuple[str, ...]:
+def _in_effect(names: Iterable[str]) -> tuple[str, ...]:
     """Returns the live file names. A .meta file without data is ignored, since a replica may keep one with a
     tombstone."""
-    live = resolve(_listed(directory))
+    live = resolve(names)
     files = (live.data, live.meta, live.content_type_meta) if live.data else (live.tombstone,)
     return tuple(sorted(file.name for file in files if file is not None))
 
 
-def _judged(cluster: Cluster, directory: str, address: ObjectAddress) -> Body:
+def _judged(open_replica: Callable[[], StoredObject | Absent]) -> Body:
     try:
-        found = examine(Fs(), cluster.secrets, directory, address)
-    except (AuditFailure, OSError) as error:
+        found = open_replica()
+    except (AuditFailure, DamagedObject, OSError) as error:
         return Body("", "", 0, "", str(error) or "damaged")
     if isinstance(found, Absent):
         return Body("", "", 0, "", "gone meanwhile")
@@ -224,9 +214,9 @@ def _judged(cluster: Cluster, directory: str, address: ObjectAddress) -> Body:
         problem = "" if (digest.hexdigest(), offset) == (etag, found.size) else "wrong bytes"
         content_type = headers.get("content-type", "")
         _, joined_size = split_bytes(content_type)
-        listed = int(joined_size or found.size), headers.get(OVERRIDE_ETAG, etag)
+        row = int(joined_size or found.size), headers.get(OVERRIDE_ETAG, etag)
         shown = headers.get(SLO_ETAG, etag)
-        return Body(found.address.name, etag, found.size, content_type, problem, shown, listed)
+        return Body(found.address.name, etag, found.size, content_type, problem, shown, row)
 
 
 def _names_in(path: str, kind: str) -> tuple[str, ...]:

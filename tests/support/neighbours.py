@@ -8,6 +8,7 @@ from pathlib import Path
 from objstore.cluster.local.servers import scan_servers
 from objstore.runtime.net.listen import is_free
 from tests.support.cluster import Cluster, objstore, until
+from tests.support.drive_objects import DriveObjects
 
 
 def address_of(cluster: Cluster, node: str, kind: str = "object") -> tuple[str, int]:
@@ -24,9 +25,9 @@ def neighbour(directory: Path, first: Cluster, node: str, **options) -> Cluster:
     return Cluster(directory, nodes=1, replicas=1, options=["--node-port", str(port)], **options)
 
 
-def stored(drive: Path) -> list[Path]:
+def stored(drive: Path) -> list[object]:
     """Returns the objects and databases on a drive."""
-    return sorted(path for pattern in ("*.data", "*.ts", "*.db") for path in drive.rglob(pattern))
+    return [*DriveObjects(drive).all(), *sorted(drive.glob("*/*/*/*/*.db"))]
 
 
 def reasons(cluster: Cluster, what: str = "") -> list[dict[str, str]]:

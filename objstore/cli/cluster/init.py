@@ -17,6 +17,7 @@ from objstore.cluster.setup.drives import DriveError, prepare_drives
 from objstore.cluster.setup.first_node import AGENT_PORT, FirstNode
 from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, check_plan, initialise
 from objstore.cluster.state.members import MembersError
+from objstore.core.policy import OFFERED_ENGINES
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
@@ -112,11 +113,17 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     )
     plan.add_argument("--encrypt-traffic", action="store_true", help="encrypt the traffic between servers with TLS")
     plan.add_argument(
+        "--engine",
+        choices=OFFERED_ENGINES,
+        default=_DEFAULT.engine,
+        help="packed stores small objects in large files; files uses only Swift's layout (default: %(default)s)",
+    )
+    plan.add_argument(
         "--policy",
         type=_policy,
         action="append",
         default=[],
-        metavar="NAME[:REPLICAS]",
+        metavar="NAME[:REPLICAS[:ENGINE]]",
         help="a storage policy; the first one named is the default (may be repeated)",
     )
 
@@ -225,7 +232,8 @@ def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
 
 def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
     policies = [
-        PolicyPlan(name, arguments.replicas if replicas is None else replicas) for name, replicas in arguments.policy
+        PolicyPlan(name, arguments.replicas if replicas is None else replicas, engine)
+        for name, replicas, engine in arguments.policy
     ]
     return InitPlan(
         nodes=arguments.nodes,
@@ -237,6 +245,7 @@ def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
         base_port=arguments.node_port,
         policies=tuple(policies),
         encrypts_traffic=arguments.encrypt_traffic,
+        engine=arguments.engine,
     )
 
 
@@ -253,6 +262,9 @@ def _port(text: str) -> int:
     return int(text)
 
 
-def _policy(text: str) -> tuple[str, float | None]:
-    name, colon, replicas = text.partition(":")
-    return name, float(replicas) if colon else None
+def _policy(text: str) -> tuple[str, float | None, str]:
+    name, has_replicas, rest = text.partition(":")
+    replicas, has_engine, engine = rest.partition(":")
+    if has_engine and engine not in OFFERED_ENGINES:
+        raise argparse.ArgumentTypeError(f"{text}: expected one of the engines {', '.join(OFFERED_ENGINES)}")
+    return name, float(replicas) if has_replicas else None, engine

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.directory import STORAGE_KINDS
+from objstore.config.cluster import ENGINE_KEY, ENGINE_MODULES
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
 
@@ -33,6 +34,11 @@ _POLICY = """
 [storage-policy:{index}]
 name = {name}
 default = {default}
+"""
+
+_ENGINE = """\
+# Without this line, small objects cannot be read. Change it on all nodes with: objstore engine DIR files
+{key} = {module}
 """
 
 _PROXY_CONF = """\
@@ -131,11 +137,19 @@ class Admin:
         return {"fernet_keys": fernet_key, f"user_{self.account}_{self.user}": f"{self.key} .admin"}
 
 
-def swift_conf(prefix: str, suffix: str, policy_names: Sequence[str], encrypts_traffic: bool = False) -> str:
-    """Returns the text of swift.conf. `policy_names` is in index order, and the first policy is the default."""
+def swift_conf(
+    prefix: str, suffix: str, policy_names: Sequence[str], encrypts_traffic: bool = False, engines: Sequence[str] = ()
+) -> str:
+    """Returns the text of swift.conf.
+
+    policy_names: The names in index order. The first policy is the default.
+    engines: The storage engine of each policy. If it is empty, all policies use Swift's layout.
+    """
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
+        if engines and (module := ENGINE_MODULES[engines[index]]):
+            text += _ENGINE.format(key=ENGINE_KEY, module=module)
     return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 
 

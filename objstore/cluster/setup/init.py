@@ -25,6 +25,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
+from objstore.core.policy import PACKED_ENGINE
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free, listen
 
@@ -45,10 +46,11 @@ class InitError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class PolicyPlan:
-    """A storage policy of the new cluster; its index is its position."""
+    """A storage policy of the new cluster; its index is its position. An empty `engine` selects the cluster's."""
 
     name: str
     replicas: float
+    engine: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +62,7 @@ class InitPlan:
     gets (port_blocks.py).
     drives: The name and the data directory of each drive of the only node. If it is empty, the data is stored in DIR.
     has_rsync: Whether the replicators use rsync, which requires a daemon.
+    engine: The storage engine of the policies that name none.
     """
 
     nodes: int = 4
@@ -74,6 +77,7 @@ class InitPlan:
     has_rsync: bool = True
     encrypts_traffic: bool = False
     shares_processes: bool = False
+    engine: str = PACKED_ENGINE
 
     @property
     def all_policies(self) -> tuple[PolicyPlan, ...]:
@@ -202,7 +206,9 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     """
     policy_names = [policy.name for policy in plan.all_policies]
     prefix, suffix = (secrets.token_hex(_SECRET_BYTES) for _ in range(2))
-    write_new(etc / "swift.conf", ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic), 0o600)
+    engines = [policy.engine or plan.engine for policy in plan.all_policies]
+    text = ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic, engines)
+    write_new(etc / "swift.conf", text, 0o600)
     fernet_key = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
     port = plan.port or free_port(plan.ip)
     operator = {"user_cluster_admin": f"{secrets.token_urlsafe(_KEY_BYTES)} .admin .reseller_admin"}
