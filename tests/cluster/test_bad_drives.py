@@ -3,7 +3,7 @@
 import json
 import os
 import subprocess
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from itertools import count
 
 import pytest
@@ -12,8 +12,8 @@ from objstore.cluster.status.report import daemon_rows
 from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk import failed_drives
-from objstore.storage.inspection import packed_records
 from tests.support.cluster import PATIENCE_S, TODAY, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.faulty_drive import EVERYTHING, READS, SYNCS, WRITES, FaultyDrive
 from tests.support.machines import Machine
 from tests.support.mounts import Mount
@@ -31,7 +31,6 @@ DAEMONS = {
     "account": ("account-replicator", "account-auditor"),
 }
 KEPT = {f"/kept/{number}": os.urandom(SIZES[number % 3]) for number in range(6)}
-ENGINES = {"files": "egg:swift#replication.fs", "packed": "egg:objstore#packed"}
 _numbers = count()
 
 
@@ -39,10 +38,9 @@ _numbers = count()
 def running(root, engine):
     """A machine with the drives root/drives/a to d, and some objects."""
     ports = PortBlock()
-    machine = Machine(root, 1, ports, None, reads_drives=True)
+    machine = Machine(root, 1, ports, None, reads_drives=True, engine=engine)
     machine.drives = [root / "drives" / name for name in "abcd"]
     try:
-        machine.use_engine(ENGINES[engine])
         for kind, daemons in DAEMONS.items():
             for daemon in daemons:
                 machine.configure(daemon, "interval", 5, kind=kind)
@@ -151,13 +149,8 @@ def goes_on_without_the_drive(machine):
 def comes_back(machine, directory, missed):
     until(lambda: statuses_of_the_bad_drive(machine) == {404}, "the drive is served again", poll_s=0.5)
     until(lambda: BAD not in out_of_service(machine), "status no longer names the drive")
-    until(lambda: has_object(directory, missed), "the drive has caught up", poll_s=0.5)
-
-
-def has_object(directory, hash_hex):
-    with suppress(OSError):  # The log is being recovered.
-        return any(directory.glob(f"objects/*/*/{hash_hex}/*.data")) or packed_records(directory, 0, hash_hex)
-    return False
+    drive = DriveObjects(directory)
+    until(lambda: missed in (hash_hex for _, hash_hex in drive.all()), "the drive has caught up", poll_s=0.5)
 
 
 @pytest.mark.long_except("everything hangs")
@@ -201,7 +194,7 @@ def test_no_event_loop_has_made_a_call_to_the_drive(faulty):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("engine", ["packed", "files"])
 def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path, engine):
     fsfreeze = programs({"fsfreeze": "util-linux"})["fsfreeze"]
     frozen = tmp_path / "drives" / BAD
