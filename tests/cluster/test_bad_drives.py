@@ -153,7 +153,7 @@ def comes_back(machine, directory, missed):
     until(lambda: missed in (hash_hex for _, hash_hex in drive.all()), "the drive has caught up", poll_s=0.5)
 
 
-@pytest.mark.long_except("everything hangs")
+@pytest.mark.long_except("packed-everything hangs")
 @pytest.mark.parametrize(
     ("fault", "operations"),
     [

@@ -19,16 +19,18 @@ SECONDS_OF_READS = 120
 
 
 @pytest.mark.long
-def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path):
-    outcome = soak_on_loopback(tmp_path, SECONDS, random.randrange(1 << 32))
+@pytest.mark.parametrize("engine", ["packed", "files"])
+def test_nothing_is_lost_while_clients_and_faults_meet(tmp_path, engine):
+    outcome = soak_on_loopback(tmp_path, SECONDS, random.randrange(1 << 32), engine=engine)
     assert outcome.problems == [], outcome.report
 
 
 @pytest.mark.long
-def test_no_read_misses_an_acknowledged_write_while_links_are_cut_and_nodes_hurt(tmp_path):
+@pytest.mark.parametrize("engine", ["packed", "files"])
+def test_no_read_misses_an_acknowledged_write_while_links_are_cut_and_nodes_hurt(tmp_path, engine):
     if reason := why_not():
         pytest.skip(reason)
-    outcome = judge_reads(tmp_path, SECONDS_OF_READS, random.randrange(1 << 32))
+    outcome = judge_reads(tmp_path, SECONDS_OF_READS, random.randrange(1 << 32), engine=engine)
     assert outcome.problems == [], outcome.report
 
 

@@ -1,5 +1,5 @@
-"""python -m tests.soak [--mix MIX] [--seconds N] [--seed S] [--[no-]namespaces]: exits with 0 if no problem is
-found."""
+"""python -m tests.soak [--mix MIX] [--engine ENGINE] [--seconds N] [--seed S] [--[no-]namespaces]: exits with 0 if no
+problem is found."""
 
 from __future__ import annotations
 
@@ -33,6 +33,7 @@ def main(argv: Sequence[str]) -> int:
         default=1,
         help="of the mix reads: nodes that are hurt, also at once (1: a majority of all copies is always well)",
     )
+    parser.add_argument("--engine", choices=("packed", "files"), default="packed", help="of every policy (packed)")
     parser.add_argument("--seconds", type=float, default=30.0, help="of clients and faults (30)")
     parser.add_argument("--seed", type=int, default=None, help="what is done to whom (the clock's)")
     parser.add_argument("--directory", type=Path, default=None, help="where the cluster lies (a temporary one)")
@@ -56,7 +57,7 @@ def main(argv: Sequence[str]) -> int:
     seed = int(time.time()) if arguments.seed is None else arguments.seed
     print(f"seed {seed}, {'on a network whose links are cut' if has_links else 'on loopback'}", flush=True)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
-        outcome = begin(Path(directory), arguments.seconds, seed, lambda text: print(text, flush=True))
+        outcome = begin(Path(directory), arguments.seconds, seed, partial(print, flush=True), engine=arguments.engine)
     print(outcome.report)
     return 1 if outcome.problems else 0
 

@@ -15,8 +15,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
+from objstore.core.errors import DomainError
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.drive import DriveDirectories
+from objstore.storage.packed import log
 from tests.soak.clients import Gate
 from tests.soak.passing import Fault, Links, Log, Nodes, Processes, Splitting
+from tests.support.drive_objects import DriveObjects
 from tests.support.lying_there import Disks
 
 CALM_S = 120.0
@@ -52,6 +58,10 @@ class Faults:
         self._log = Log(say)
         self._mild: list[Fault] = Processes(target, target.nodes, self._random, self._log).kinds
         self._mild += [self._byte_flipped, self._byte_flipped]
+        self._destructive = [self._disk_emptied, self._database_lost]
+        if target.disks().cluster.policies.default.has_packed_objects:
+            self._mild += [self._logs_sealed, self._index_lost]
+            self._destructive += [self._records_lost]
         if splitting is not None:
             self._mild += Links(splitting, target.nodes, self._random, self._log).kinds
         self.calm_s = 0.0
@@ -63,11 +73,10 @@ class Faults:
 
     def run(self, is_over: threading.Event) -> None:
         """Injects faults until the run is over. All transient faults are undone by then."""
-        destructive = [self._disk_emptied, self._database_lost]
         next_s = time.monotonic() + self._destroys_every_s / 2
         while not is_over.is_set():
             if time.monotonic() >= next_s:
-                self._random.choice(destructive)()
+                self._random.choice(self._destructive)()
                 next_s = time.monotonic() + self._destroys_every_s
             else:
                 self._random.choice(self._mild)(is_over)
@@ -87,12 +96,38 @@ class Faults:
         copies = self._random.choice(sorted(found, key=lambda each: each.hash))
         place = self._random.choice(sorted(copies.homes))
         (name,) = [name for name in copies.names[place] if name.endswith(".data")]
-        policy = "objects" if not copies.policy_index else f"objects-{copies.policy_index}"
-        path = Path(place.path, policy, str(copies.partition), copies.hash[-3:], copies.hash, name)
+        path, offset = DriveObjects(place.path, copies.policy_index).body_place(copies.partition, copies.hash, name)
         body = copies.bodies[place]
         with suppress(FileNotFoundError):  # Overwritten or deleted meanwhile.
-            flip(path, self._random.randrange(body.size))
+            flip(path, offset + self._random.randrange(body.size))
             self._log(f"a byte of {body.name} on {place} flipped ({name})")
+
+    def _logs_sealed(self, is_over: threading.Event) -> None:
+        """Starts new volumes, because a run writes too little for the replicators to compact anything otherwise."""
+        power = self._target.disks().object_rings[0].part_power
+        for node in self._target.nodes:
+            drive = DriveDirectories(str(self._target.device_path(node)))
+            with suppress(DomainError):
+                log.Log(Fs(), SystemClock(), drive, 0, lambda: power).seal()
+        self._log("the logs are sealed")
+
+    def _index_lost(self, is_over: threading.Event) -> None:
+        node = self._random.choice(self._target.nodes)
+        for path in self._packed(node).glob("index-*"):
+            away(path)
+        self._log(f"index of {node} lost")
+
+    def _records_lost(self) -> None:
+        node, is_whole_log = self._random.choice(self._target.nodes), self._random.random() < 0.5
+
+        def lose() -> None:
+            volumes = sorted(self._packed(node).glob("*.v1"))
+            away(self._packed(node) if is_whole_log or not volumes else self._random.choice(volumes))
+
+        self._destroy(f"{'log' if is_whole_log else 'a volume'} of {node} lost", lose)
+
+    def _packed(self, node: str) -> Path:
+        return Path(DriveDirectories(str(self._target.device_path(node))).packed(0))
 
     def _disk_emptied(self) -> None:
         node = self._random.choice(self._target.nodes)

@@ -25,9 +25,14 @@ _INTERVALS = {
 
 
 def soak_on_loopback(
-    directory: Path, seconds: float, seed: int, say: Callable[[str], None] = lambda text: None
+    directory: Path,
+    seconds: float,
+    seed: int,
+    say: Callable[[str], None] = lambda text: None,
+    *,
+    engine: str = "packed",
 ) -> Outcome:
-    cluster = Cluster(directory / "c", part_power=4, proxy_workers=2, consistency="available").init()
+    cluster = Cluster(directory / "c", part_power=4, proxy_workers=2, consistency="available", engine=engine).init()
     configure(cluster.configure)
     with cluster:
         target = _Target(cluster)

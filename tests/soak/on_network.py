@@ -21,11 +21,18 @@ NODES = ("n1", "n2", "n3", "n4")
 
 
 def soak_on_network(
-    directory: Path, seconds: float, seed: int, say: Callable[[str], None] = lambda text: None
+    directory: Path,
+    seconds: float,
+    seed: int,
+    say: Callable[[str], None] = lambda text: None,
+    *,
+    engine: str = "packed",
 ) -> Outcome:
     with (
         Network(NODES) as network,
-        _Target(directory, network, options=(), configure=lambda template: configure(template.configure)) as target,
+        _Target(
+            directory, network, options=(), configure=lambda template: configure(template.configure), engine=engine
+        ) as target,
     ):
         target.log_in(seed)
         return soak(target, target, target.ask, seconds=seconds, seed=seed, splitting=target, say=say)

@@ -95,7 +95,13 @@ class Judged:
 
 
 def judge_reads(
-    directory: Path, seconds: float, seed: int, say: Callable[[str], None] = lambda text: None, *, victim_count: int = 1
+    directory: Path,
+    seconds: float,
+    seed: int,
+    say: Callable[[str], None] = lambda text: None,
+    *,
+    victim_count: int = 1,
+    engine: str = "packed",
 ) -> Outcome:
     """victim_count: The number of nodes that may be faulty, even at once. With one, two of three replicas stay
     healthy."""
@@ -106,7 +112,9 @@ def judge_reads(
 
     with (
         Network(NODES) as network,
-        NetworkCluster(directory, network, options=(), configure=_configure, consistency="strong") as cluster,
+        NetworkCluster(
+            directory, network, options=(), configure=_configure, consistency="strong", engine=engine
+        ) as cluster,
         ThreadPoolExecutor(AT_ONCE + 2) as pool,
     ):
         for machine in cluster.machines.values():

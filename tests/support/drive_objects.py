@@ -15,6 +15,7 @@ from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.packed.local_reader import ReadOnlyLog
 from objstore.storage.packed.objects import ObjectParts, consistently, look_up
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
 from objstore.storage.replicas import DamagedObject
 
 T = TypeVar("T")
@@ -54,6 +55,15 @@ class DriveObjects:
                 with found:
                     return bytes(found.body.pread(found.size, 0))
         return None
+
+    def body_place(self, partition: object, hash_hex: str, name: str) -> tuple[Path, int]:
+        """Returns the file that has the body of a .data file or record, and the body's offset in it."""
+        parts = self.parts(partition, hash_hex)
+        entry, view = entries_of(parts.row).get(name), _patiently(self._log.view)
+        if entry is None or view is None:
+            return Path(parts.directory, name), 0
+        volume = Path(view.directory, view.volumes[entry.position >> OFFSET_BITS].name)
+        return volume, (entry.position & OFFSET_MASK) + entry.size - entry.body_size
 
     def bodies(self) -> list[bytes]:
         return [body for each in self.all() if (body := self.body(*each)) is not None]
