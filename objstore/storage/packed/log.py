@@ -127,6 +127,8 @@ class Log:
                 if not self._is_appendable(view):
                     raise OSError(errno.EIO, "the last volume changes out of band", self.directory)
             self._refuse_after_loss(losses)
+            if view.tail.is_overfull:
+                self.merge(view)
             assert view.appender is not None
             if view.head.end & OFFSET_MASK >= view.appender[2]:
                 self._switch_volume(view)
@@ -309,8 +311,9 @@ class Log:
         following = Volume.new(number + 1)
         try:
             # Recovery removes what an earlier attempt has left, so that two volumes never share a number.
-            if any(name.startswith(following.name[:9]) for name in os.listdir(self.directory)):
-                self._recover()
+            is_begun = any(name.startswith(following.name[:9]) for name in os.listdir(self.directory))
+            if is_begun and self._recover().head.epoch != view.head.epoch:
+                raise Rebuilding(self.device)
             listed = read_manifest(self.fs, self.directory)
             if listed is None:
                 raise OSError(errno.EIO, "the manifest is damaged", self.directory)

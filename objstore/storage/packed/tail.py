@@ -14,6 +14,7 @@ RECORDS_MAX = 8192
 BYTES_MAX = 64 << 20
 """A tail of this many records or bytes is merged into the index. The limits bound each process's memory and the time
 that it needs to start. Higher ones would make merges cheaper, because more rows would share a page of the index."""
+_OVERFULL = 4
 
 
 class LogTail:
@@ -53,6 +54,11 @@ class LogTail:
     @property
     def is_full(self) -> bool:
         return len(self._keys) >= RECORDS_MAX or self.size >= BYTES_MAX
+
+    @property
+    def is_overfull(self) -> bool:
+        """Whether merges have failed for so long that the log must not grow until one succeeds."""
+        return len(self._keys) >= _OVERFULL * RECORDS_MAX or self.size >= _OVERFULL * BYTES_MAX
 
     def add(self, number: int, records: Iterable[Scanned], stored: Callable[[bytes], bytes]) -> bool:
         """Applies records of one volume. Returns False, having stopped, at a gap.

@@ -225,7 +225,9 @@ class LogView:
             encoded, head = self._read_head()
             is_merged = head.checkpoint != self.head.checkpoint
             if is_merged or head.end >> OFFSET_BITS not in self.volumes:
-                self.volumes, self._open = read_manifest(self._fs, self.directory) or {}, {}
+                # Recovery may replace a volume that the head does not name yet, and unseal the one before it.
+                listed, last = read_manifest(self._fs, self.directory) or {}, head.end >> OFFSET_BITS
+                self.volumes, self._open = {number: each for number, each in listed.items() if number <= last}, {}
             # Other threads keep using the old tail until the new one is complete.
             tail = LogTail(head.checkpoint) if is_merged else self.tail
             dead_bytes = tail.dead_bytes.total()
