@@ -283,19 +283,30 @@ class StoredPartition(Protocol):
 
 
 class CachedReader(Protocol):
-    """An optional capability: reads by a process other than the object server, from the kernel's caches only.
+    """An optional capability: reads of one policy on one drive, by a process other than the object server.
 
-    A read raises OSError instead of waiting for the drive, and never changes anything.
+    A read never changes anything or waits for a lock, and seldom waits for the drive. It raises OSError if only the
+    object server can give the result. One thread at a time may read.
     """
 
-    def directory(self, drive_path: str, address: ObjectAddress) -> str:
-        """Returns a directory that is unique to an object, and whose times change with every write to the object."""
+    @property
+    def generation(self) -> int:
+        """A number that changes when the reader starts afresh, which it does after the drive may have lost objects."""
 
-    def live(self, directory: str) -> LiveSet:
-        """Returns the live set of the object in a directory."""
+    def directory(self, address: ObjectAddress) -> str | None:
+        """Returns a directory that is unique to an object and whose times change with every write to it, if any.
 
-    def open(self, directory: str, address: ObjectAddress) -> StoredObject | Absent:
-        """Opens the object in a directory. Raises DamagedObject or NameMismatch."""
+        The call does not block on a local file system, so the hub may make it there.
+        """
+
+    @property
+    def has_directories(self) -> bool:
+        """Whether directory() is worth calling, as of the last read."""
+
+    def live(self, address: ObjectAddress) -> LiveSet: ...
+
+    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+        """Opens an object. Raises DamagedObject or NameMismatch."""
 
 
 class Engine(Protocol):

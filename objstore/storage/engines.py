@@ -17,9 +17,9 @@ from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.engine import CachedReader, Engine, Engines, WriteSettings
 from objstore.storage.files.engine import DiskEngine
-from objstore.storage.files.local_reader import CachedFileReader
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.packed.engine import PackedEngine
+from objstore.storage.packed.local_reader import PackedReader
 from objstore.storage.reclaim import RECLAIM_AGE_S
 
 
@@ -47,7 +47,7 @@ class _Kind:
     """The factories of one kind of engine. An optional capability is None if the engine lacks it."""
 
     engine: Callable[[EngineContext], Engine]
-    local_reader: Callable[[], CachedReader] | None = None
+    local_reader: Callable[[str, int], CachedReader] | None = None
 
 
 def engines_for(policies: Policies, context: EngineContext) -> Engines:
@@ -59,9 +59,12 @@ def engines_for(policies: Policies, context: EngineContext) -> Engines:
     return {policy.index: made[policy.engine] for policy in policies}
 
 
-def local_readers_for(policies: Policies) -> dict[int, CachedReader]:
-    """Returns a reader for each policy whose engine supports local reads, by the policy's index."""
-    return {policy.index: make() for policy in policies if (make := _KINDS[policy.engine].local_reader) is not None}
+def local_readers_for(policies: Policies) -> dict[int, Callable[[str, int], CachedReader]]:
+    """Returns a factory for each policy whose engine supports local reads, by the policy's index.
+
+    A factory takes the path of a drive and the index of the policy. It does not touch the drive.
+    """
+    return {policy.index: make for policy in policies if (make := _KINDS[policy.engine].local_reader) is not None}
 
 
 def _file_engine(context: EngineContext) -> Engine:
@@ -94,9 +97,10 @@ def _memory_engine(context: EngineContext) -> Engine:
     return MemoryEngine(context.devices, context.clock, context.reclaim_age_s, context.fs)
 
 
+# One reader serves the engines between which a policy can be converted, so a proxy need not know the current one.
 _KINDS = {
-    FILE_ENGINE: _Kind(_file_engine, CachedFileReader),
-    PACKED_ENGINE: _Kind(_packed_engine),
-    UNPACKING_ENGINE: _Kind(partial(_packed_engine, is_packing=False)),
+    FILE_ENGINE: _Kind(_file_engine, PackedReader),
+    PACKED_ENGINE: _Kind(_packed_engine, PackedReader),
+    UNPACKING_ENGINE: _Kind(partial(_packed_engine, is_packing=False), PackedReader),
     MEMORY_ENGINE: _Kind(_memory_engine),
 }

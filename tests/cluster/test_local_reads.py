@@ -12,9 +12,11 @@ pytestmark = [
 LARGE = b"x" * 300_000
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    with Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True) as cluster:
+@pytest.fixture(scope="module", params=["egg:objstore#packed", "egg:swift#replication.fs"], ids=["packed", "files"])
+def cluster(tmp_path_factory, request):
+    cluster = Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True)
+    cluster.use_engine(request.param)
+    with cluster:
         yield cluster
 
 

@@ -1,12 +1,11 @@
 """Reads objects from this node's own drives, without a request to their object server.
 
-A proxy and an object server on one node see the same files. If the kernel has an object in memory
-(runtime/disk/cached_fs.py), the proxy builds the response that the object server would give. No request is written,
-parsed or routed, and no other process is woken.
+A proxy and an object server on one node see the same files, so the proxy can build the response that the object server
+would give. No request is written, parsed or routed, and no other process is woken.
 
 All other reads go to the server: large bodies, conditions and ranges, objects that expire or do not exist, copies that
-look damaged or are stale, policies whose engine has no CachedReader (storage/engine.py), and anything that would wait
-for the drive (drive.py).
+look damaged or are stale, policies whose engine has no CachedReader (storage/engine.py), files that are not in memory,
+and drives that are slow (reading_thread.py).
 """
 
 from __future__ import annotations
@@ -31,6 +30,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import HTML
 from objstore.peers.exchange import BackendRequest, LocalResponse
 from objstore.peers.local.drive import LocalDrive
+from objstore.peers.local.reading_thread import ReadingThread, Step
 from objstore.peers.local.response_cache import DirectoryToken, LocalResponseCache
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.places import LivePlaces
@@ -43,7 +43,7 @@ from objstore.runtime.disk.drive_guards import guarding
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, StoredObject
+from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, CachedReader, StoredObject
 from objstore.storage.engines import local_readers_for
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet
@@ -67,6 +67,10 @@ class ServerDrives(NamedTuple):
     memory: str
 
 
+_Found = tuple[LocalResponse, str | None, DirectoryToken | None]
+"""A response, and the directory and change token under which it may be cached."""
+
+
 class LocalObjects:
     def __init__(
         self, drives: Mapping[Address, ServerDrives], secrets: HashSecrets, policies: Policies | None = None
@@ -81,7 +85,7 @@ class LocalObjects:
         self._secrets = secrets
         self._readers = local_readers_for(policies or Policies.single())
         self._recent = LocalResponseCache()
-        self._path = self._partition = self._name = self._hash = ""
+        self._thread = ReadingThread()
         self._declined: BackendRequest | None = None
 
     @classmethod
@@ -110,85 +114,94 @@ class LocalObjects:
         """Returns the response that the replica's server would give, or None if the server must be queried."""
         if request is self._declined or node.address not in self._drives:
             return None
-        policy_index = _policy_of_plain(request)
-        return None if policy_index is None else self._respond(node, request.method, policy_index, request.path)
+        found = self._responses([node], request)
+        return None if found is None else found[0]
 
     def agreed(
         self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
     ) -> tuple[ReplicaLocation, LocalResponse] | None:
         """Returns one replica's response, if `count` of these replicas are local and have the same version."""
         here = [node for node in nodes if node.address in self._drives]
-        if len(here) < count or (policy_index := _policy_of_plain(request)) is None:
+        if len(here) < count:
             return None
-        found = self._respond(here[0], request.method, policy_index, request.path)
-        if found is None:
+        responses = self._responses(here[:count], request)
+        if responses is None:
             self._declined = request  # Usually the object is too large, so opening another copy would be wasted too.
             return None
-        timestamps = _timestamps_of(found.head.headers)
-        for node in here[1:count]:
-            other = self._respond(node, TIMES, policy_index, request.path)
-            if other is None or _timestamps_of(other.head.headers) != timestamps:
+        timestamps = _timestamps_of(responses[0].head.headers)
+        for other in responses[1:]:
+            if _timestamps_of(other.head.headers) != timestamps:
                 return None
-        return here[0], found
+        return here[0], responses[0]
 
-    def _respond(self, node: ReplicaLocation, method: str, policy_index: int, path: str) -> LocalResponse | None:
-        reader = self._readers.get(policy_index)
-        if reader is None:
+    def _responses(self, nodes: Sequence[ReplicaLocation], request: BackendRequest) -> list[LocalResponse] | None:
+        """Returns the first replica's response to the request and the others' to TIMES, or None if one is lacking."""
+        policy_index = _policy_of_plain(request)
+        if policy_index is None or policy_index not in self._readers:
             return None
         try:
-            address = self._address(node.name, policy_index, path)
-            drive = self._drive(node, policy_index)
-            directory = reader.directory(drive.path, address)
-            # Check this first, so that a backfill in between cannot validate data that was read earlier.
-            if drive.is_known_in_sync(address.partition):
-                found = self._recent.find(directory, method, drive.change_token(directory))
-                if found is not None:
-                    return found
-            read = drive.read(address.partition, partial(self._read_with_token, drive, directory, address, method))
+            names = backend_path(f"/-{unquote(request.path, 'latin-1')}", 5, 5)
+            place = names.partition, policy_index, names.name, self._secrets.hash_path(*names.of_object)
+            cached: list[LocalResponse] = []
+            steps: list[Step[_Found]] = []
+            method = request.method
+            for node in nodes:
+                drive = self._local.get((node.address, node.name, policy_index)) or self._add(node, policy_index)
+                address = ObjectAddress(node.name, *place)
+                if not steps and drive.reader.has_directories and (found := self._cached(drive, address, method)):
+                    cached.append(found)
+                else:
+                    steps.append((drive.gate, partial(self._read_checked, drive, address, method)))
+                method = TIMES
+            read = self._thread.read(steps) if steps else []
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None
-        found, token = read or (None, None)
-        if found is not None and token is not None:
-            self._recent.keep(directory, method, token, found)
-        return found
+        if read is None:
+            return None
+        for response, directory, token in read:
+            if directory is not None and token is not None:
+                self._recent.keep(directory, TIMES if cached else request.method, token, response)
+            cached.append(response)
+        return cached
 
-    def _read_with_token(
-        self, drive: LocalDrive, directory: str, address: ObjectAddress, method: str
-    ) -> tuple[LocalResponse | None, DirectoryToken | None]:
-        """Runs in the drive's thread. Returns the response, and the change token under which it may be cached."""
-        token = drive.change_token(directory)
-        is_settled = self._recent.is_stable(token)
-        return self._read(directory, address, method), token if is_settled else None
+    def _cached(self, drive: LocalDrive, address: ObjectAddress, method: str) -> LocalResponse | None:
+        # Check this first, so that a backfill in between cannot validate data that was read earlier.
+        if not drive.is_known_in_sync(address.partition) or (directory := drive.reader.directory(address)) is None:
+            return None
+        return self._recent.find(directory, method, drive.change_token(directory))
 
-    def _read(self, directory: str, address: ObjectAddress, method: str) -> LocalResponse | None:
-        reader = self._readers[address.policy_index]
+    def _read_checked(self, drive: LocalDrive, address: ObjectAddress, method: str) -> _Found | None:
+        """Runs in the thread. Returns None if the drive is stale, or if only its server can respond."""
+        # Check this first, so that a backfill in between cannot validate older data.
+        if not drive.is_in_sync(address.partition):
+            return None
+        reader, token = drive.reader, None
+        generation, directory = reader.generation, reader.directory(address) if reader.has_directories else None
+        if directory is not None and not self._recent.is_stable(token := drive.change_token(directory)):
+            token = None
+        response = self._read(reader, address, method)
+        if response is None or (reader.generation != generation and not drive.is_in_sync(address.partition)):
+            return None
+        return response, directory, token
+
+    def _read(self, reader: CachedReader, address: ObjectAddress, method: str) -> LocalResponse | None:
         if method == TIMES:
-            return _times(reader.live(directory))
-        stored = reader.open(directory, address)
+            return _times(reader.live(address))
+        stored = reader.open(address)
         if isinstance(stored, Absent):
             return None
-        with stored:
+        try:
             return _found(stored, method == "GET")
+        finally:
+            stored.body.close()
 
-    def _drive(self, node: ReplicaLocation, policy_index: int) -> LocalDrive:
-        key = node.address, node.name, policy_index
-        drive = self._local.get(key)
-        if drive is None:
-            here = self._drives[node.address]
-            sync_state = SyncStateStore(
-                here.devices.root, here.memory, policy_directory("objects", policy_index), SystemClock()
-            )
-            drive = self._local[key] = LocalDrive(here.devices, node.name, sync_state, self._recent.is_stable)
+    def _add(self, node: ReplicaLocation, policy_index: int) -> LocalDrive:
+        devices, memory = self._drives[node.address]
+        sync_state = SyncStateStore(devices.root, memory, policy_directory("objects", policy_index), SystemClock())
+        reader = self._readers[policy_index](f"{devices.root}/{node.name}", policy_index)
+        drive = LocalDrive(devices, node.name, sync_state, self._recent.is_stable, reader)
+        self._local[node.address, node.name, policy_index] = drive
         return drive
-
-    def _address(self, device: str, policy_index: int, path: str) -> ObjectAddress:
-        """Returns an object's address, caching the last one. Raises BadRequest if the path is not an object's."""
-        if path != self._path:
-            names = backend_path(f"/-{unquote(path, 'latin-1')}", 5, 5)
-            self._partition, self._name = names.partition, names.name
-            self._hash = self._secrets.hash_path(*names.of_object)
-            self._path = path
-        return ObjectAddress(device, self._partition, policy_index, self._name, self._hash)
 
 
 def _times(live: LiveSet) -> LocalResponse | None:

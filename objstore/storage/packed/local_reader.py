@@ -5,16 +5,20 @@ from __future__ import annotations
 import errno
 import os
 
+from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.files.metadata import BadMetadata
+from objstore.storage.files.reader import open_object
 from objstore.storage.packed.head import HEAD
-from objstore.storage.packed.objects import ObjectParts, consistently, look_up
+from objstore.storage.packed.objects import ObjectParts, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
 from objstore.storage.packed.view import LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion
-from objstore.storage.resolve import LiveSet
+from objstore.storage.replicas import DamagedObject
+from objstore.storage.resolve import LiveSet, resolve
 
 
 class ReadOnlyLog:
@@ -40,36 +44,70 @@ class ReadOnlyLog:
 
 
 class PackedReader:
-    """The objects of one policy on one drive, in both forms. A call may wait for the drive, but never for a lock.
+    """The CachedReader of a drive with files, a log or both. It goes by what it finds there, not by the configuration.
 
-    Every method raises OSError if only the object server can give the result.
+    It opens only files that the kernel has cached. With a log, it may wait for the index or a directory.
     """
 
     def __init__(self, drive_path: str, policy_index: int) -> None:
-        self._fs = Fs()
-        self._layout = DeviceLayout(drive_path)
-        self._top = self._layout.data(policy_index)
-        self._log = ReadOnlyLog(self._fs, self._layout.packed(policy_index))
+        self.generation = 0
+        self.has_directories = True
+        self._fs = CachedFs()
+        layout = DeviceLayout(drive_path)
+        self._top = layout.data(policy_index)
+        self._log_directory = layout.packed(policy_index)
+        self._log = ReadOnlyLog(Fs(), self._log_directory)
         self._trusted: LogView | None = None
         self._first_seen: tuple[LogView, object] | None = None
 
+    def directory(self, address: ObjectAddress) -> str | None:
+        try:
+            self._fs.directory_status(self._log_directory)
+        except (FileNotFoundError, BlockingIOError):
+            # Some file systems do not cache missing names. A log that has appeared since the last read is cached.
+            return self._directory_of(address) if self.has_directories else None
+        return None
+
     def live(self, address: ObjectAddress) -> LiveSet:
+        if self._has_no_log():
+            names = self._fs.names(self._directory_of(address))
+            if self._has_no_log():
+                return resolve(names)
         return self._look(address).live
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
-        """Opens an object. A packed body is in memory and verified. Raises DamagedObject or NameMismatch."""
-        return consistently(lambda: self._look(address), lambda parts: parts.open(address))
+        if self._has_no_log():
+            found = open_object(self._fs, self._directory_of(address), address)
+            if self._has_no_log():
+                return found
+            if not isinstance(found, Absent):
+                found.close()
+        try:
+            return self._look(address).open(address)
+        except BadMetadata as error:
+            raise DamagedObject(error.reason) from None
+
+    def _has_no_log(self) -> bool:
+        """Ask again after reading files, because some of them may have moved into a new log meanwhile."""
+        if self._trusted is None:
+            self.has_directories = not os.access(self._log_directory, os.F_OK)
+        return self.has_directories
+
+    def _directory_of(self, address: ObjectAddress) -> str:
+        _, partition, _, _, hash_hex = address
+        return f"{self._top}/{partition}/{hash_hex[-3:]}/{hash_hex}"
 
     def _look(self, address: ObjectAddress) -> ObjectParts:
-        _, partition, _, _, hash_hex = address
-        directory = f"{self._top}/{partition}/{hash_hex[-3:]}/{hash_hex}"
-        return look_up(self._fs, self._view, bytes.fromhex(hash_hex), directory)
+        return look_up(self._fs, self._view, bytes.fromhex(address.hash_hex), self._directory_of(address))
 
     def _view(self) -> LogView | None:
+        trusted, self._trusted = self._trusted, None
         view = self._log.view()
-        if view is not self._trusted and view is not None:
-            self._check_head(view)
-            self._trusted = view
+        if view is not trusted:
+            self.generation += 1
+            if view is not None:
+                self._check_head(view)
+        self._trusted = view
         return view
 
     def _check_head(self, view: LogView) -> None:

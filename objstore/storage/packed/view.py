@@ -10,6 +10,7 @@ import os
 import threading
 from collections.abc import Iterable, Sequence
 
+from objstore.runtime.disk.cached_fs import pread_releasing_hub
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head
 from objstore.storage.packed.index import Index, index_path, key_range
@@ -110,7 +111,7 @@ class LogView:
         if file is None:
             raise DamagedObject(f"the volume of the record {name.decode()} is missing")
         offset = position & OFFSET_MASK
-        return decode(os.pread(file.fd, size, offset), offset, key, name)
+        return decode(pread_releasing_hub(file.fd, size, offset), offset, key, name)
 
     def volume_file(self, number: int) -> Descriptor | None:
         """Returns a volume that is open for reading, or None if it does not exist."""

@@ -8,48 +8,64 @@ import pytest
 from objstore.consistency.sync_state import mark_stale
 from objstore.peers.exchange import BackendRequest
 from objstore.peers.local.objects import BODY_BYTES_AT_MOST, LocalObjects, ServerDrives
+from objstore.peers.local.response_cache import LocalResponseCache
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.clock import SystemClock
+from objstore.runtime.disk import cached_fs
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.files import removal
+from objstore.storage.packed.engine import PackedEngine
+from objstore.storage.packed.local_reader import ReadOnlyLog
 from tests.support.object_server import SECRETS, ObjectNode
 from tests.support.rings import make_device
 
 NODE = ReplicaLocation(make_device(1, device="sdb1", ip="10.0.0.1", port=6200), index=0)
 POLICY = "X-Backend-Storage-Policy-Index"
 STORED = {
-    "a small body": ("/5/a/c/small", b"body"),
-    "no body": ("/5/a/c/empty", b""),
-    "the largest": ("/5/a/c/largest", b"x" * BODY_BYTES_AT_MOST),
-    "a name of any bytes": ("/5/a/%C3%A4%20c/100%25%0A/%C3%BF", b"named"),
-    "changed by a POST": ("/5/a/c/changed", b"changed"),
+    "a small body": ("/0/a/c/small", b"body"),
+    "no body": ("/0/a/c/empty", b""),
+    "the largest": ("/0/a/c/largest", b"x" * BODY_BYTES_AT_MOST),
+    "a name of any bytes": ("/0/a/%C3%A4%20c/100%25%0A/%C3%BF", b"named"),
+    "changed by a POST": ("/0/a/c/changed", b"changed"),
 }
 OTHERWISE = {
-    "never heard of": ("GET", "/5/a/c/other", {}),
-    "deleted": ("GET", "/5/a/c/gone", {}),
-    "deleted, how new": ("TIMES", "/5/a/c/gone", {}),
-    "another policy": ("GET", "/5/a/c/small", {POLICY: "2"}),
-    "large": ("GET", "/5/a/c/large", {}),
-    "one that expires": ("GET", "/5/a/c/expires", {}),
-    "a range": ("GET", "/5/a/c/small", {"Range": "bytes=0-1"}),
-    "a condition": ("HEAD", "/5/a/c/small", {"If-None-Match": "*"}),
-    "a container": ("GET", "/5/a/c", {}),
-    "no UTF-8": ("GET", "/5/a/c/%FF", {}),
+    "never heard of": ("GET", "/0/a/c/other", {}),
+    "deleted": ("GET", "/0/a/c/gone", {}),
+    "deleted, how new": ("TIMES", "/0/a/c/gone", {}),
+    "another policy": ("GET", "/0/a/c/small", {POLICY: "2"}),
+    "large": ("GET", "/0/a/c/large", {}),
+    "one that expires": ("GET", "/0/a/c/expires", {}),
+    "a range": ("GET", "/0/a/c/small", {"Range": "bytes=0-1"}),
+    "a condition": ("HEAD", "/0/a/c/small", {"If-None-Match": "*"}),
+    "a container": ("GET", "/0/a/c", {}),
+    "no UTF-8": ("GET", "/0/a/c/%FF", {}),
     "a partition above": ("GET", "/../a/c/small", {}),
-    "a write": ("POST", "/5/a/c/small", {}),
+    "a write": ("POST", "/0/a/c/small", {}),
 }
+
+
+def packing_node(root, *, is_packing=True):
+    engine = PackedEngine(Devices(root, False), SECRETS, SystemClock(), lambda index: 0, is_packing=is_packing)
+    return ObjectNode(root, engine=engine)
+
+
+@pytest.fixture(scope="module", params=[ObjectNode, packing_node], ids=["files", "packed"])
+def make_node(request):
+    return request.param
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory):
-    server = ObjectNode(tmp_path_factory.mktemp("node"))
+def server(tmp_path_factory, make_node):
+    server = make_node(tmp_path_factory.mktemp("node"))
     for path, body in STORED.values():
         assert server.put(f"/sdb1{path}", body).status == 201
-    server.call("POST", "/sdb1/5/a/c/changed", {"X-Timestamp": "1795238401.00000", "X-Object-Meta-New": "\xc3\xa4"})
-    assert server.put("/sdb1/5/a/c/large", b"x" * (BODY_BYTES_AT_MOST + 1)).status == 201
-    assert server.put("/sdb1/5/a/c/expires", b"soon", X_Delete_At="1895238401").status == 201
-    assert server.put("/sdb1/5/a/c/gone", b"gone").status == 201
-    server.call("DELETE", "/sdb1/5/a/c/gone", {"X-Timestamp": "1795238402.00000"})
+    server.call("POST", "/sdb1/0/a/c/changed", {"X-Timestamp": "1795238401.00000", "X-Object-Meta-New": "\xc3\xa4"})
+    assert server.put("/sdb1/0/a/c/large", b"x" * (BODY_BYTES_AT_MOST + 1)).status == 201
+    assert server.put("/sdb1/0/a/c/expires", b"soon", X_Delete_At="1895238401").status == 201
+    assert server.put("/sdb1/0/a/c/gone", b"gone").status == 201
+    server.call("DELETE", "/sdb1/0/a/c/gone", {"X-Timestamp": "1795238402.00000"})
     return server
 
 
@@ -80,38 +96,82 @@ def test_whatever_is_less_plain_is_left_to_the_server(local, method, path, heade
 def test_other_nodes_are_asked(local):
     other = ReplicaLocation(make_device(2, device="sdb1", ip="10.0.0.2", port=6200), index=1)
     assert local.has(NODE) and not local.has(other)
-    assert local.respond(other, BackendRequest("GET", "/5/a/c/small", [])) is None
+    assert local.respond(other, BackendRequest("GET", "/0/a/c/small", [])) is None
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES"])
-def test_a_copy_without_a_vote_is_left_to_the_server(tmp_path, local, method):
-    server = ObjectNode(tmp_path)
-    assert server.put("/sdb1/5/a/c/o", b"old").status == 201
+def test_a_copy_without_a_vote_is_left_to_the_server(tmp_path, local, make_node, method):
+    server = make_node(tmp_path)
+    assert server.put("/sdb1/0/a/c/o", b"old").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
-    assert local.respond(NODE, BackendRequest(method, "/5/a/c/o", [])) is not None
+    assert local.respond(NODE, BackendRequest(method, "/0/a/c/o", [])) is not None
     mark_stale(Fs(), tmp_path / "sdb1")
-    assert local.respond(NODE, BackendRequest(method, "/5/a/c/o", [])) is None
+    assert local.respond(NODE, BackendRequest(method, "/0/a/c/o", [])) is None
 
 
 def test_damage_is_left_to_the_server(tmp_path, local):
     server = ObjectNode(tmp_path)
-    assert server.put("/sdb1/5/a/c/o", b"as written").status == 201
-    data = next(server.directory("/sdb1/5/a/c/o").iterdir())
+    assert server.put("/sdb1/0/a/c/o", b"as written").status == 201
+    data = next(server.directory("/sdb1/0/a/c/o").iterdir())
     with open(data, "r+b") as file:
         file.write(b"X")
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
-    assert local.respond(NODE, BackendRequest("HEAD", "/5/a/c/o", [])) is not None
-    assert local.respond(NODE, BackendRequest("GET", "/5/a/c/o", [])) is None
+    assert local.respond(NODE, BackendRequest("HEAD", "/0/a/c/o", [])) is not None
+    assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])) is None
     assert data.exists()
+
+
+def test_a_damaged_record_is_left_to_the_server(tmp_path, local):
+    assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"as written").status == 201
+    (volume,) = tmp_path.rglob("*.v1")
+    volume.write_bytes(volume.read_bytes().replace(b"as written", b"as damaged"))
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    assert local.respond(NODE, BackendRequest("TIMES", "/0/a/c/o", [])) is not None
+    assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])) is None
+
+
+def test_a_proxy_that_does_not_know_of_a_conversion_reads_the_newest_form(tmp_path, local, monkeypatch):
+    monkeypatch.setattr(LocalResponseCache, "is_stable", lambda *_: True)
+    files = ObjectNode(tmp_path)
+    assert files.put("/sdb1/0/a/c/o", b"a file").status == 201
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    request = BackendRequest("GET", "/0/a/c/o", [])
+    assert local.respond(NODE, request).body == b"a file"
+    with monkeypatch.context() as patch:
+        patch.setattr(removal, "remove_superseded", lambda *_: None)
+        assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"a record", X_Timestamp="1895238401.00000").status == 201
+    assert any(files.directory("/sdb1/0/a/c/o").iterdir())
+    assert local.respond(NODE, request).body == b"a record"
+    unpacking = packing_node(tmp_path, is_packing=False)
+    assert unpacking.put("/sdb1/0/a/c/o", b"a file again", X_Timestamp="1895238402.00000").status == 201
+    assert local.respond(NODE, request).body == b"a file again"
+
+
+def test_a_drive_that_becomes_stale_while_its_log_is_opened_does_not_count(tmp_path, local, monkeypatch):
+    assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"old").status == 201
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    view = ReadOnlyLog.view
+    monkeypatch.setattr(ReadOnlyLog, "view", lambda log: mark_stale(Fs(), tmp_path / "sdb1") or view(log))
+    assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])) is None
 
 
 def not_in_memory(*_):
     raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
 
 
-def test_what_a_disk_would_have_to_be_waited_for_is_left_to_the_server(local, monkeypatch):
+def test_a_file_that_is_not_in_memory_is_left_to_the_server(local, monkeypatch):
     monkeypatch.setattr(CachedFs, "open_read", not_in_memory)
-    assert local.respond(NODE, BackendRequest("GET", "/5/a/c/small", [])) is None
+    assert local.respond(NODE, BackendRequest("HEAD", "/0/a/c/large", [])) is None
+
+
+def test_the_hub_is_released_before_a_record_is_read_from_the_disk(tmp_path, local, monkeypatch):
+    assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"cold").status == 201
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    releases = []
+    monkeypatch.setattr(cached_fs, "read_cached", not_in_memory)
+    monkeypatch.setattr(cached_fs, "release_hub", lambda: releases.append("released"))
+    assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])).body == b"cold"
+    assert releases == ["released"]
 
 
 def test_the_servers_here_are_those_whose_files_lie_beside_swift_conf(tmp_path, local):
@@ -135,15 +195,15 @@ def test_a_machine_without_object_servers_asks(tmp_path):
 
 
 @pytest.fixture
-def copies(tmp_path, local):
+def copies(tmp_path, local, make_node):
     """(two servers here with the same object, three nodes of which the last is elsewhere, who reads them)."""
-    servers = [ObjectNode(tmp_path / name) for name in "ab"]
+    servers = [make_node(tmp_path / name) for name in "ab"]
     nodes = [
         ReplicaLocation(make_device(number, device="sdb1", ip=f"10.0.0.{number}", port=6200), number)
         for number in range(3)
     ]
     for server in servers:
-        assert server.put("/sdb1/5/a/c/o", b"body").status == 201
+        assert server.put("/sdb1/0/a/c/o", b"body").status == 201
     drives = {
         node.address: ServerDrives(Devices(server.root, False), str(server.root))
         for node, server in zip(nodes, servers, strict=False)
@@ -153,20 +213,20 @@ def copies(tmp_path, local):
 
 def test_a_majority_that_is_here_agrees_without_anybody_being_asked(copies):
     _, nodes, local = copies
-    node, found = local.agreed(nodes[::-1], 2, BackendRequest("GET", "/5/a/c/o", []))
+    node, found = local.agreed(nodes[::-1], 2, BackendRequest("GET", "/0/a/c/o", []))
     assert (node, found.head.status, found.body) == (nodes[1], 200, b"body")
-    assert local.agreed(nodes, 3, BackendRequest("GET", "/5/a/c/o", [])) is None
-    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [("Range", "bytes=0-1")])) is None
+    assert local.agreed(nodes, 3, BackendRequest("GET", "/0/a/c/o", [])) is None
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/0/a/c/o", [("Range", "bytes=0-1")])) is None
 
 
 @pytest.mark.parametrize("which", [0, 1])
 @pytest.mark.parametrize("change", ["PUT", "POST", "DELETE", "no vote"])
 def test_copies_that_differ_do_not(copies, which, change):
     servers, nodes, local = copies
-    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is not None
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/0/a/c/o", [])) is not None
     if change == "no vote":
         mark_stale(Fs(), servers[which].root / "sdb1")
     else:
         later = {"X-Timestamp": "1895238401.00000", "Content-Type": "text/plain", "Content-Length": "0"}
-        assert servers[which].call(change, "/sdb1/5/a/c/o", later).status < 300
-    assert local.agreed(nodes, 2, BackendRequest("GET", "/5/a/c/o", [])) is None
+        assert servers[which].call(change, "/sdb1/0/a/c/o", later).status < 300
+    assert local.agreed(nodes, 2, BackendRequest("GET", "/0/a/c/o", [])) is None

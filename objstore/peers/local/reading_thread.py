@@ -1,0 +1,156 @@
+"""The native thread in which a proxy reads its own node's drives, and the rules that keep it from stalling the hub.
+
+Reads that arrive in one turn of the hub share one switch to the thread, whichever drives they concern. The hub blocks
+for at most HOLD_S, so that the thread need not compete for the GIL. After that only the readers wait, for WAIT_S at
+most. A thread that is later than that is left to the drive that it waits for, and a new thread serves the other drives.
+See doc/decisions/0025-local-reads.md.
+"""
+
+from __future__ import annotations
+
+import resource
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, TypeVar
+
+from objstore.runtime import green
+from objstore.runtime.green import monotonic
+
+T = TypeVar("T")
+
+HOLD_S = 0.003
+WAIT_S = 0.05
+PAUSE_S = 0.3
+"""How long a drive is skipped after a slow read. A slow drive can thus take about 1 % of the hub's time."""
+
+
+class DriveGate:
+    """Says whether a drive may be read. It is closed while a thread waits for the drive, and after a slow read."""
+
+    __slots__ = ("late", "opens_at")
+
+    def __init__(self) -> None:
+        self.late: green.ThreadJob[None] | None = None
+        self.opens_at = 0.0
+
+    @property
+    def is_open(self) -> bool:
+        return (self.late is None or self.late.has_run) and monotonic() >= self.opens_at
+
+
+Step = tuple[DriveGate, Callable[[], T | None]]
+"""A function that reads one drive. It returns None if it cannot give a result."""
+
+
+class _Read:
+    """The steps of one caller. `results` stays None unless all of them succeed."""
+
+    __slots__ = ("steps", "results", "error")
+
+    def __init__(self, steps: Sequence[Step[Any]]) -> None:
+        self.steps = steps
+        self.results: list[Any] | None = None
+        self.error: Exception | None = None
+
+
+class _Worker:
+    """A native thread. `gate` is that of the drive which it has touched last."""
+
+    def __init__(self) -> None:
+        self.pool = green.ThreadPool(1)
+        self.gate: DriveGate | None = None
+        self.is_abandoned = False
+        self._blocks_read = 0
+
+    def run(self, reads: list[_Read]) -> None:
+        self.gate = None
+        for read in reads:
+            try:
+                read.results = self._results_of(read.steps)
+            except Exception as error:  # The caller of this read raises it.
+                read.error = error
+
+    def _results_of(self, steps: Sequence[Step[Any]]) -> list[Any] | None:
+        results = []
+        for gate, function in steps:
+            self.gate = gate  # Set first: the hub abandons the thread, and then looks which drive it may be using.
+            if self.is_abandoned or not gate.is_open:
+                return None
+            started = monotonic()
+            result = function()
+            if monotonic() - started > HOLD_S and self._has_used_disk():
+                gate.opens_at = monotonic() + PAUSE_S
+            if result is None:
+                return None
+            results.append(result)
+        return results
+
+    def _has_used_disk(self) -> bool:
+        """Distinguishes a slow drive from a busy CPU, by the blocks that the thread has read since the last call."""
+        before, self._blocks_read = self._blocks_read, resource.getrusage(resource.RUSAGE_THREAD).ru_inblock
+        return self._blocks_read != before
+
+
+class ReadingThread:
+    """Runs reads for the green threads of one hub."""
+
+    def __init__(self) -> None:
+        self._worker = _Worker()
+        self._waiting: list[_Read] = []
+        self._done = green.Future()
+        self._is_busy = False
+
+    def read(self, steps: Sequence[Step[T]]) -> list[T] | None:
+        """Runs the steps in order and returns their results. Raises any error of a step.
+
+        Returns None if a step does, or if its drive is slow.
+        """
+        for gate, _ in steps:
+            if not gate.is_open:
+                return None
+        read = _Read(steps)
+        self._waiting.append(read)
+        if not self._is_busy:
+            self._is_busy = True
+            green.call_after(0, self._start)
+        self._done.wait()
+        if read.error is not None:
+            raise read.error
+        return read.results
+
+    def _start(self) -> None:
+        reads, done = self._waiting, self._done
+        self._waiting, self._done = [], green.Future()
+        try:
+            job, _ = self._worker.pool.start_holding(partial(self._worker.run, reads), HOLD_S)
+        except (RuntimeError, OSError):  # The process is out of threads or descriptors.
+            self._worker = _Worker()
+            self._finish(done)
+            return
+        if job.is_done:
+            self._finish(done)
+            return
+        cancel_timer = green.call_after(WAIT_S, partial(self._abandon, job, done))
+
+        def ended(_: object) -> None:
+            cancel_timer()
+            self._finish(done)
+
+        job.when_done = ended
+
+    def _abandon(self, job: green.ThreadJob[None], done: green.Future) -> None:
+        if job.has_run:
+            return  # The hub was the slow one, and is about to learn that the job has ended.
+        job.when_done = None
+        worker, self._worker = self._worker, _Worker()
+        worker.is_abandoned = True
+        if (gate := worker.gate) is not None:
+            gate.late, gate.opens_at = job, monotonic() + PAUSE_S
+        worker.pool.close()
+        self._finish(done)
+
+    def _finish(self, done: green.Future) -> None:
+        done.set()
+        self._is_busy = bool(self._waiting)
+        if self._is_busy:
+            green.call_after(0, self._start)

@@ -1,0 +1,74 @@
+"""peers/local/reading_thread.py: concurrent reads share one switch, and a slow drive costs only its own reads."""
+
+import threading
+
+import pytest
+
+from objstore.peers.local import reading_thread
+from objstore.peers.local.reading_thread import DriveGate, ReadingThread
+from objstore.runtime import green
+from tests.support.cluster import until
+
+
+def test_reads_of_one_turn_run_in_one_job(monkeypatch):
+    jobs, start = [], green.ThreadPool.start_holding
+    monkeypatch.setattr(green.ThreadPool, "start_holding", lambda *args: jobs.append(args) or start(*args))
+    thread, gate = ReadingThread(), DriveGate()
+    tasks = [green.spawn(thread.read, [(gate, lambda n=n: n), (gate, green.is_in_pool)]) for n in range(5)]
+    assert [task.join() for task in tasks] == [[n, True] for n in range(5)]
+    assert len(jobs) == 1
+
+
+def test_a_read_ends_at_its_first_failure_and_costs_the_others_nothing():
+    thread, gate, calls = ReadingThread(), DriveGate(), []
+
+    def failing():
+        with pytest.raises(ZeroDivisionError):
+            thread.read([(gate, lambda: 1 // 0)])
+
+    tasks = [
+        green.spawn(failing),
+        green.spawn(thread.read, [(gate, lambda: None), (gate, lambda: calls.append("wasted"))]),
+        green.spawn(thread.read, [(gate, lambda: "read")]),
+    ]
+    assert [task.join() for task in tasks] == [None, None, ["read"]]
+    assert not calls
+
+
+def test_a_read_that_arrives_while_the_thread_is_busy_is_not_lost():
+    thread, gate, arrived = ReadingThread(), DriveGate(), threading.Event()
+    first = green.spawn(thread.read, [(gate, lambda: arrived.wait(60))])
+    green.sleep(0)
+    green.sleep(0)
+    green.call_after(0, arrived.set)
+    assert thread.read([(gate, lambda: "second")]) == ["second"]
+    assert first.join() == [True]
+
+
+def test_a_hung_drive_is_left_to_its_server_until_it_responds(monkeypatch):
+    monkeypatch.setattr(reading_thread, "WAIT_S", 0.05)
+    thread, hung, healthy, healed, calls = ReadingThread(), DriveGate(), DriveGate(), threading.Event(), []
+
+    def hang():
+        calls.append("hung")
+        return healed.wait(60)
+
+    try:
+        # On a busy machine, the thread may be abandoned before it has reached the drive.
+        until(lambda: thread.read([(hung, hang), (healthy, lambda: calls.append("late"))]) or calls, "the drive hangs")
+        assert thread.read([(hung, lambda: calls.append("queued behind the hung call"))]) is None
+        assert until(lambda: thread.read([(healthy, lambda: "other")]), "another drive is read") == ["other"]
+    finally:
+        healed.set()
+    assert until(lambda: thread.read([(hung, lambda: "read")]), "the drive is read again") == ["read"]
+    assert calls == ["hung"]
+
+
+@pytest.mark.parametrize("blocks, is_open", [(0, True), (8, False)], ids=["busy CPU", "slow disk"])
+def test_a_slow_read_closes_the_gate_only_if_it_has_used_the_disk(monkeypatch, blocks, is_open):
+    monkeypatch.setattr(reading_thread, "HOLD_S", 0.0)
+    monkeypatch.setattr(reading_thread, "PAUSE_S", 3600.0)
+    monkeypatch.setattr(reading_thread.resource, "getrusage", lambda _: type("Usage", (), {"ru_inblock": blocks}))
+    gate = DriveGate()
+    assert ReadingThread().read([(gate, lambda: "read")]) == ["read"]
+    assert gate.is_open == is_open
