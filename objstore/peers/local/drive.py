@@ -84,7 +84,8 @@ class LocalDrive:
             self._checked = None
             self._devices.path(self._name)
             state = self._sync_state.ballot(self._name)
-            if may_keep and is_local(self._path):
+            self.gate.is_local = is_local(self._path)
+            if may_keep and self.gate.is_local:
                 self._checked = _Checked(state, token, green.monotonic() + CHECKED_S)
         return state is None or partition in state.partitions
 

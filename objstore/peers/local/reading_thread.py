@@ -19,17 +19,22 @@ from objstore.runtime.green import monotonic
 T = TypeVar("T")
 
 HOLD_S = 0.003
-WAIT_S = 0.05
+WAIT_S = 0.25
+"""A shorter limit would mistake a busy CPU for a hung drive, and the requests to servers would make it busier."""
 PAUSE_S = 0.3
 """How long a drive is skipped after a slow read. A slow drive can thus take about 1 % of the hub's time."""
 
 
 class DriveGate:
-    """Says whether a drive may be read. It is closed while a thread waits for the drive, and after a slow read."""
+    """Says whether a drive may be read. It is closed while a thread waits for the drive, and after a slow read.
 
-    __slots__ = ("late", "opens_at")
+    is_local: Whether the drive is known to be a block device, so that the kernel counts the blocks read from it.
+    """
+
+    __slots__ = ("is_local", "late", "opens_at")
 
     def __init__(self) -> None:
+        self.is_local = False
         self.late: green.ThreadJob[None] | None = None
         self.opens_at = 0.0
 
@@ -78,7 +83,7 @@ class _Worker:
                 return None
             started = monotonic()
             result = function()
-            if monotonic() - started > HOLD_S and self._has_used_disk():
+            if monotonic() - started > HOLD_S and (self._has_used_disk() or not gate.is_local):
                 gate.opens_at = monotonic() + PAUSE_S
             if result is None:
                 return None

@@ -4,43 +4,56 @@ from __future__ import annotations
 
 import errno
 import os
+import weakref
+from collections.abc import Callable
 
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.idle_files import IDLE_S, IdleFiles
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import open_object
-from objstore.storage.packed.head import HEAD
+from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
 from objstore.storage.packed.objects import ObjectParts, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
-from objstore.storage.packed.view import LogView, Outdated
+from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import LiveSet, resolve
 
 
 class ReadOnlyLog:
-    """A log that is read without its lock. Where the engine would run recovery, this raises BlockingIOError."""
+    """A log that is read without its lock. Where the engine would run recovery, this raises BlockingIOError.
 
-    def __init__(self, fs: Fs, directory: str) -> None:
+    idle_s: The time without use after which the log's files are closed, or None to keep them open.
+    """
+
+    def __init__(self, fs: Fs, directory: str, idle_s: float | None = None) -> None:
         self._fs = fs
         self._directory = directory
-        self._view: LogView | None = None
+        self._view = IdleFiles[LogView](idle_s, self._keep_closed)
+        self._closed: ClosedView | None = None
 
     def view(self) -> LogView | None:
         """Returns a current view, or None if there is no log. Raises OSError."""
+        view = self._view.get()
         try:
-            if self._view is not None:
-                self._view.refresh()
-            elif os.path.lexists(self._directory):
+            if view is not None:
+                view.refresh()
+            elif has_log(self._directory):
+                closed, self._closed = self._closed, None
                 head_file = Descriptor(self._fs.open_read(f"{self._directory}/{HEAD}"))
-                self._view = LogView.open(self._fs, self._directory, head_file)
+                view = LogView.open(self._fs, self._directory, head_file, closed)
+                self._view.set(view)
         except (Outdated, UnknownVersion):
-            self._view = None
+            self._view.set(None)
             raise BlockingIOError(errno.EAGAIN, "the log needs recovery", self._directory) from None
-        return self._view
+        return view
+
+    def _keep_closed(self, view: LogView) -> None:
+        self._closed = view.closed()
 
 
 class PackedReader:
@@ -56,9 +69,11 @@ class PackedReader:
         layout = DeviceLayout(drive_path)
         self._top = layout.data(policy_index)
         self._log_directory = layout.packed(policy_index)
-        self._log = ReadOnlyLog(Fs(), self._log_directory)
-        self._trusted: LogView | None = None
-        self._first_seen: tuple[LogView, object] | None = None
+        self._witness = witness_path(self._log_directory)
+        self._log = ReadOnlyLog(Fs(), self._log_directory, IDLE_S)
+        # A reference to the view would keep its files open.
+        self._seen: Callable[[], LogView | None] = lambda: None
+        self._doubted: Head | None = None
 
     def directory(self, address: ObjectAddress) -> str | None:
         try:
@@ -89,8 +104,8 @@ class PackedReader:
 
     def _has_no_log(self) -> bool:
         """Ask again after reading files, because some of them may have moved into a new log meanwhile."""
-        if self._trusted is None:
-            self.has_directories = not os.access(self._log_directory, os.F_OK)
+        if self._seen() is None:
+            self.has_directories = not (os.access(self._log_directory, os.F_OK) or os.access(self._witness, os.F_OK))
         return self.has_directories
 
     def _directory_of(self, address: ObjectAddress) -> str:
@@ -101,13 +116,15 @@ class PackedReader:
         return look_up(self._fs, self._view, bytes.fromhex(address.hash_hex), self._directory_of(address))
 
     def _view(self) -> LogView | None:
-        trusted, self._trusted = self._trusted, None
         view = self._log.view()
-        if view is not trusted:
+        if view is None:
+            return None
+        if view is not self._seen():
+            self._seen, self._doubted = weakref.ref(view), view.head
             self.generation += 1
-            if view is not None:
-                self._check_head(view)
-        self._trusted = view
+        if self._doubted is not None:
+            self._check_head(view)
+            self._doubted = None
         return view
 
     def _check_head(self, view: LogView) -> None:
@@ -115,9 +132,7 @@ class PackedReader:
 
         It is current if the last volume ends where it says, or if a writer has changed it, which follows recovery.
         """
-        if self._first_seen is None or self._first_seen[0] is not view:
-            self._first_seen = view, view.head
         file = view.volume_file(view.head.end >> OFFSET_BITS)
         is_at_end = file is not None and os.fstat(file.fd).st_size == view.head.end & OFFSET_MASK
-        if not is_at_end and view.head == self._first_seen[1]:
+        if not is_at_end and view.head == self._doubted:
             raise BlockingIOError(errno.EAGAIN, "the log may need recovery", view.directory)

@@ -11,10 +11,18 @@ from tests.support.cluster import until
 
 
 def test_reads_of_one_turn_run_in_one_job(monkeypatch):
-    jobs, start = [], green.ThreadPool.start_holding
-    monkeypatch.setattr(green.ThreadPool, "start_holding", lambda *args: jobs.append(args) or start(*args))
+    jobs, run = [], reading_thread._Worker.run
+    monkeypatch.setattr(reading_thread._Worker, "run", lambda *args: jobs.append(args) or run(*args))
     thread, gate = ReadingThread(), DriveGate()
-    tasks = [green.spawn(thread.read, [(gate, lambda n=n: n), (gate, green.is_in_pool)]) for n in range(5)]
+    turn = green.Future()
+
+    def read(n):
+        turn.wait()
+        return thread.read([(gate, lambda: n), (gate, green.is_in_pool)])
+
+    tasks = [green.spawn(read, n) for n in range(5)]
+    green.sleep(0)
+    turn.set()
     assert [task.join() for task in tasks] == [[n, True] for n in range(5)]
     assert len(jobs) == 1
 
@@ -64,11 +72,16 @@ def test_a_hung_drive_is_left_to_its_server_until_it_responds(monkeypatch):
     assert calls == ["hung"]
 
 
-@pytest.mark.parametrize("blocks, is_open", [(0, True), (8, False)], ids=["busy CPU", "slow disk"])
-def test_a_slow_read_closes_the_gate_only_if_it_has_used_the_disk(monkeypatch, blocks, is_open):
+@pytest.mark.parametrize(
+    "is_local, blocks, is_open",
+    [(True, 0, True), (True, 8, False), (False, 0, False)],
+    ids=["busy CPU", "slow disk", "network file system"],
+)
+def test_a_slow_read_closes_the_gate_if_the_drive_may_be_the_cause(monkeypatch, is_local, blocks, is_open):
     monkeypatch.setattr(reading_thread, "HOLD_S", 0.0)
     monkeypatch.setattr(reading_thread, "PAUSE_S", 3600.0)
     monkeypatch.setattr(reading_thread.resource, "getrusage", lambda _: type("Usage", (), {"ru_inblock": blocks}))
     gate = DriveGate()
+    gate.is_local = is_local
     assert ReadingThread().read([(gate, lambda: "read")]) == ["read"]
     assert gate.is_open == is_open
