@@ -12,9 +12,9 @@ pytestmark = [
 LARGE = b"x" * 300_000
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    cluster = Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True)
+@pytest.fixture(scope="module", params=["packed", "files"])
+def cluster(tmp_path_factory, request):
+    cluster = Cluster(tmp_path_factory.mktemp("local") / "cluster", reads_drives=True, engine=request.param)
     cluster.separate_servers()
     with cluster:
         yield cluster
