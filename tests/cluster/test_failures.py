@@ -330,9 +330,9 @@ def test_a_small_object_that_rotted_is_quarantined_and_read_from_another_replica
     site.must((201, 202), "PUT", "/rot")
     body = os.urandom(5000)
     site.must(201, "PUT", "/rot/small", body)
-    bad = site.files(body)[0]
+    bad = next(volume for volume in site.cluster.directory.nodes.rglob("*.v1") if body in volume.read_bytes())
     before = len(site.quarantined())
-    flip(bad, 2500)
+    flip(bad, bad.read_bytes().index(body) + 2500)
 
     def was_found():
         assert site.must(200, "GET", "/rot/small").body == body
