@@ -2,7 +2,7 @@
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
                                 [--peer-dir DIR] [--fill 100000] [--drives 4] [--swift] [--only get-4k,head]
-                                [--packed] [--scale 0.3] [--runs 3] [--profile]
+                                [--engine files] [--scale 0.3] [--runs 3] [--profile]
 
 Both servers receive the same requests, signed with Signature Version 4, in alternating runs. objstore runs as a new
 cluster with the defaults of `objstore up`. The CPU time and memory of the other server are those of the processes that
@@ -47,6 +47,7 @@ from benchmarks.cpu import children_s, cpu_s
 from benchmarks.footprint import disk_bytes, memory_bytes
 from benchmarks.load import MIB, Large, LoadError, Outcome, Small, run
 from benchmarks.shares import KERNEL, PYTHON, RUNNING, Profile, shown, used_s
+from objstore.core.policy import OFFERED_ENGINES, PACKED_ENGINE
 from tests.s3.signing import UNSIGNED, Signer
 from tests.support.cluster import Cluster, like_a_newcomers
 from tests.support.s3 import signed_headers
@@ -122,7 +123,7 @@ CASES = (
     Case("listing", "page of 1,000 keys", {CPU: 0.05}, "GET", 16,
          lambda number, count: [f"?prefix={_OWN[1:]}/listed0/"] * count, kept=_fresh("listed")(0, ROWS)),
     Case("put-4k", "PUT 4 KiB", {CPU: 0.8, RATE: 2.0}, "PUT", 3000, _fresh("put"), BODY),
-    Case("delete", "DELETE", {CPU: 1.2}, "DELETE", 3000, _fresh("doomed"), before=_fresh("doomed")),
+    Case("delete", "DELETE", {CPU: 1.2}, "DELETE", 3000, _fresh("deleted"), before=_fresh("deleted")),
     Case("put-64m", "PUT 64 MiB", {CPU: 1.3}, "PUT", 8, _fresh("large"), size=LARGE_BYTES),
     Case("put-alone", "PUT 4 KiB, one connection", {LATENCY: 1.2}, "PUT", 300, _fresh("alone"), BODY, connections=1),
     Case("get-4k", "GET 4 KiB", {CPU: 1.0}, "GET", 2000, _fresh("get"), follows_writes=True),
@@ -241,12 +242,12 @@ def swift(server: Server, cluster: Cluster) -> Api:
     return Api(server, f"{login.path}/{BUCKET}", lambda *_: {"Host": host, "X-Auth-Token": login.token})
 
 
-def own_cluster(folder: Path, drive_count: int) -> tuple[Cluster, list[Path]]:
+def own_cluster(folder: Path, drive_count: int, engine: str) -> tuple[Cluster, list[Path]]:
     """Returns a cluster in `folder` and the directories of its data. drive_count: 0 for the default of four nodes."""
     drives = [folder / f"drive{number}" for number in range(drive_count)]
     for drive in drives:
         drive.mkdir(parents=True, exist_ok=True)
-    flags = ["--nodes", "1", "--drives", *map(str, drives)] if drives else []
+    flags = ["--engine", engine, *(["--nodes", "1", "--drives", *map(str, drives)] if drives else [])]
     # The installed command shares no memory with this process, unlike the forked one of the tests.
     cluster = like_a_newcomers(folder / "cluster", *flags, program=[Path(sys.executable).with_name("objstore")])
     return cluster, drives or [cluster.directory.nodes]
@@ -362,7 +363,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--peer-dir", type=Path, help="directory of the other server's data, to compare disk space")
     parser.add_argument("--fill", type=int, default=0, metavar="N", help="first bring both servers to N objects")
     parser.add_argument("--drives", type=int, default=0, metavar="N", help="run objstore as one node with N drives")
-    parser.add_argument("--packed", action="store_true", help="run objstore with the packed engine")
+    parser.add_argument("--engine", choices=OFFERED_ENGINES, default=PACKED_ENGINE, help="objstore's storage engine")
     parser.add_argument("--swift", action="store_true", help="send objstore's requests through the Swift API")
     parser.add_argument("--no-daemons", action="store_true", help="run objstore without its daemons")
     parser.add_argument("--only", default=",".join(case.name for case in CASES), help="operations to measure")
@@ -389,9 +390,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     is_local = address[0] in ("127.0.0.1", "localhost")
     peer = Server(address, lambda: pids if is_local else [], [options.peer_dir] if options.peer_dir else [])
     folder = options.dir.resolve() if options.keep else Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
-    cluster, folders = own_cluster(folder, options.drives)
-    if options.packed:
-        cluster.use_engine("egg:objstore#packed")
+    cluster, folders = own_cluster(folder, options.drives, options.engine)
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
         server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], folders)
