@@ -11,6 +11,7 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from objstore.runtime.disk.cached_fs import pread_releasing_hub
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness
 from objstore.storage.packed.index import Index, index_path, key_range
@@ -136,7 +137,7 @@ class LogView:
         if file is None:
             raise DamagedObject(f"the volume of the record {name.decode()} is missing")
         offset = position & OFFSET_MASK
-        return decode(os.pread(file.fd, size, offset), offset, key, name)
+        return decode(pread_releasing_hub(file.fd, size, offset), offset, key, name)
 
     def volume_file(self, number: int) -> Descriptor | None:
         """Returns a volume that is open for reading, or None if it does not exist."""
@@ -225,7 +226,9 @@ class LogView:
             encoded, head = self._read_head()
             is_merged = head.checkpoint != self.head.checkpoint
             if is_merged or head.end >> OFFSET_BITS not in self.volumes:
-                self.volumes, self._open = read_manifest(self._fs, self.directory) or {}, {}
+                # Recovery may replace a volume that the head does not name yet, and unseal the one before it.
+                listed, last = read_manifest(self._fs, self.directory) or {}, head.end >> OFFSET_BITS
+                self.volumes, self._open = {number: each for number, each in listed.items() if number <= last}, {}
             # Other threads keep using the old tail until the new one is complete.
             tail = LogTail(head.checkpoint) if is_merged else self.tail
             dead_bytes = tail.dead_bytes.total()
