@@ -1222,7 +1222,12 @@ NAMES: dict[str, dict[str, str]] = {
         "wanted_of": "needed_parts",
     },
     "objstore.object.handlers.times": {"SpreadHandler": "RepairPushHandler", "how_new": "times_response"},
-    "objstore.object.passes.audit.daemon": {"AuditJob": "PartitionAuditJob", "Mode": "AuditMode"},
+    "objstore.object.passes.audit.daemon": {
+        "AuditJob": "PartitionAuditJob",
+        "KEEP_CACHE_BYTES": "objstore.object.passes.audit.reading:KEEP_CACHE_BYTES",
+        "Mode": "AuditMode",
+        "READ_AT_ONCE_BYTES": "objstore.object.passes.audit.reading:READ_AT_ONCE_BYTES",
+    },
     "objstore.object.passes.audit.state": {"Loaded": "SavedAuditState", "Progress": "AuditProgress"},
     "objstore.object.passes.dark_data": {"verdict": "classify_object"},
     "objstore.object.passes.expire.batch": {"Finding": "BatchExpiryResult", "TogetherExpirer": "BatchExpirer"},

@@ -420,11 +420,15 @@ class Engine(Protocol):
         relist: Lists the suffix directories instead of trusting the stored hashes to name them all.
         """
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
+    def overlooked(
+        self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
+    ) -> ScrubResult:
         """Scrubs a partition, and returns the suffixes that need rehashing although they are not invalidated.
 
         They have changed out of band, or hold a tombstone that has reached the reclaim age. A quick scrub may miss
-        some of them.
+        some of them. PackedObjects.scrub() finds the tombstones that are packed.
+
+        since_ns: The wall-clock time of the partition's previous scrub, which lets a quick one miss fewer.
         """
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 
 from objstore.runtime.checksum import crc32c
-from objstore.storage.replicas import ObjectReplica, OpenReplica
+from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.wire.replication.records import Record
 
 DIGEST_BYTES = 16
@@ -52,6 +52,24 @@ class PackedObjects(Protocol):
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         """Works like StoredPartition.remove_confirmed(), for objects of any suffixes and forms, with one sync."""
+
+    def scrub(self, partition: str) -> ScrubResult:
+        """Works like Engine.overlooked() for packed objects. Their only finding is a tombstone that has expired."""
+
+    def extents(self, first: int) -> Iterator[int]:
+        """Lazily yields the numbers of the extents from `first` on. An extent is a small, contiguous part of the drive.
+
+        Every object that has records belongs to one extent, and may move to one with a higher number.
+        """
+
+    def objects_in(self, extent: int) -> list[tuple[str, str]]:
+        """Reads an extent, and returns the partition and hash of its objects, including damaged ones, in its order."""
+
+    def partitions_with_files(self) -> list[str]:
+        """Works like Engine.partitions(), but may omit partitions that have only records."""
+
+    def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
+        """Works like StoredPartition.scan(), but omits objects that have only records."""
 
 
 def packing(packed: PackedObjects | None) -> PackedObjects | None:

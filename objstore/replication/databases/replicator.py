@@ -260,7 +260,9 @@ class DatabaseReplicator:
         for partition, stamp in zip(sorted(primaries), self._stamps(path, sorted(primaries)), strict=True):
             (equal if agreements.holds(partition, stamp) else others).append(partition)
         if equal:
-            walk = self._patrol.walk(f"{path}/{datadir}", equal, self._scrub_check(path, agreements))
+            walk = self._patrol.walk(
+                f"{path}/{datadir}", equal, self._scrub_check(path, agreements), is_written=bool(others)
+            )
             suspects = {partition for partition, _ in walk}
             unchanged = tuple(partition for partition in equal if partition not in suspects)
             yield DatabaseTokenCheckJob(f"{device}/{datadir}: unchanged", device, path, unchanged, tuple(suspects))

@@ -259,10 +259,12 @@ class DiskEngine:
                 list_all=relist,
             )
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
+    def overlooked(
+        self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
+    ) -> ScrubResult:
         with disk_errors(device):
             directory = self._layout(device, policy_index).partition(policy_index, partition)
-            return scrub_partition(self.fs, directory, self._rules(), is_quick=is_quick)
+            return scrub_partition(self.fs, directory, self._rules(), is_quick=is_quick, since_ns=since_ns)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         directory = self._layout(device, policy_index).partition(policy_index, partition)

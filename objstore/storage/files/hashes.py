@@ -141,6 +141,10 @@ class PartitionHashes:
             found[suffix] = hash_suffix(self._fs, f"{self._directory}/{suffix}", rules, set_aside, remove_empty)
         return {suffix: digest for suffix, digest in found.items() if digest is not None}
 
+    def stored(self) -> SuffixHashes:
+        """Returns the hashes of hashes.pkl, including those that have been invalidated since."""
+        return self._load()[0]
+
     def changed(self) -> set[str]:
         """Returns the suffixes that hashes.invalid lists."""
         listed = (self._fs.content(f"{self._directory}/{INVALID}") or b"").decode("ascii", "replace").split("\n")

@@ -170,7 +170,9 @@ class MemoryEngine:
             if text
         }
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
+    def overlooked(
+        self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
+    ) -> ScrubResult:
         drive, rules = self.drive(device), self._rules()
         with drive.lock:
             objects = drive.contents(policy_index, partition).objects
@@ -189,7 +191,10 @@ class MemoryEngine:
         return MemoryPartition(self.fs, self.drive(device), ObjectAddress(device, partition, policy_index, "", ""))
 
     def packed(self, device: str, policy_index: int) -> MemoryPacking:
-        return MemoryPacking(partial(self.partition, device, policy_index), partial(self.hashes, device, policy_index))
+        place = device, policy_index
+        return MemoryPacking(
+            partial(self.partition, *place), partial(self.hashes, *place), partial(self.partitions, *place)
+        )
 
     def maintain(self, device: str, policy_index: int) -> bool:
         return False

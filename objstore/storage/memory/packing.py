@@ -11,7 +11,7 @@ from objstore.runtime.checksum import crc32c, parse_crc
 from objstore.storage.engine import CRC_HEADER
 from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.packing import DIGEST_BYTES, records_of
-from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
+from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, ScrubResult
 from objstore.wire.replication.records import Record
 
 _PACKED_BYTES_MAX = 1 << 16
@@ -19,10 +19,11 @@ _PACKED_BYTES_MAX = 1 << 16
 
 @dataclass(frozen=True, slots=True)
 class MemoryPacking:
-    """One policy on one drive. Both functions take the name of a partition."""
+    """One policy on one drive. The first two functions take the name of a partition."""
 
     partition: Callable[[str], MemoryPartition]
     hashes: Callable[[str], Mapping[str, str]]
+    partitions: Callable[[], list[str]]
     is_packing = True
 
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
@@ -50,6 +51,22 @@ class MemoryPacking:
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
         return self.partition(partition).remove_confirmed("", confirmed, unsafe_since_ns)
+
+    def scrub(self, partition: str) -> ScrubResult:
+        return ScrubResult()  # The engine's overlooked() covers every object.
+
+    def extents(self, first: int) -> Iterator[int]:
+        """Each partition is an extent."""
+        return iter(sorted(int(each) for each in self.partitions() if int(each) >= first))
+
+    def objects_in(self, extent: int) -> list[tuple[str, str]]:
+        return self.in_storage_order((str(extent), each) for each in self.partition(str(extent)).scan()[0])
+
+    def partitions_with_files(self) -> list[str]:
+        return self.partitions()
+
+    def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
+        return [each for each in self.partition(partition).scan()[0] if not self._is_packed(partition, each)], []
 
     def _is_packed(self, partition: str, hash_hex: str) -> bool:
         stored = self.partition(partition)

@@ -12,6 +12,7 @@ from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.storage.address import is_suffix
 from objstore.storage.files import removal
 from objstore.storage.outbox import intent_markers
+from objstore.storage.packed import extents
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys
 from objstore.storage.packed.objects import ObjectParts, file_names
@@ -19,11 +20,13 @@ from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, entries_of, names_o
 from objstore.storage.packed.view import LogView
 from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.replicas import DamagedObject, ObjectReplica, times_of
+from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, times_of
 from objstore.storage.resolve import DATA, resolve
 from objstore.wire.replication.records import Record
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
+_ROWS_PER_LOOK = 4
+"""The number of rows that cost a scrub about as much as one directory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +97,28 @@ class BulkAccess:
         for suffix, replicas in by_suffix.items():
             removed += removal.remove_confirmed(drive.fs, f"{drive.top}/{partition}", suffix, replicas, unsafe_since_ns)
         return removed
+
+    def scrub(self, partition: str) -> ScrubResult:
+        rows = self.drive.partition_rows(partition)
+        suffixes = {key.hex()[-3:] for key in expired_keys(rows, self.rules())}
+        return ScrubResult(tuple(sorted(suffixes)), 1 + len(rows) // _ROWS_PER_LOOK)
+
+    def extents(self, first: int) -> Iterator[int]:
+        view = self.drive.log.checked_view()
+        return iter(()) if view is None else extents.numbers(view, first)
+
+    def objects_in(self, extent: int) -> list[tuple[str, str]]:
+        view = self.drive.log.checked_view()
+        if view is None:
+            return []
+        power = self.drive.power()
+        return [(str(int.from_bytes(key[:4]) >> 32 - power), key.hex()) for key in extents.keys_in(view, extent, power)]
+
+    def partitions_with_files(self) -> list[str]:
+        return self.drive.files.partitions(self.drive.device, self.drive.policy_index)
+
+    def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
+        return self.drive.files.partition(self.drive.device, self.drive.policy_index, partition).scan()
 
     def _records(self, view: LogView, partition: int, key: bytes, row: bytes) -> list[Record] | None:
         position, size, _, _, name_size = ENTRY.unpack_from(row)

@@ -23,7 +23,7 @@ from objstore.storage.packed.batch import GroupCommit, PackedBatch, posted_heade
 from objstore.storage.packed.bulk import BulkAccess
 from objstore.storage.packed.compaction import Compaction
 from objstore.storage.packed.drive import PolicyDrive
-from objstore.storage.packed.hashes import expired_keys, suffix_hashes
+from objstore.storage.packed.hashes import suffix_hashes
 from objstore.storage.packed.log import Log
 from objstore.storage.packed.objects import base_timestamp
 from objstore.storage.packed.records import BODY_BYTES_MAX
@@ -195,13 +195,10 @@ class PackedEngine:
             drive.log.checked_view()
             return suffix_hashes(drive, partition, self._rules(), recalculate, relist)
 
-    def overlooked(self, device: str, policy_index: int, partition: str, *, is_quick: bool = False) -> ScrubResult:
-        found = self._files.overlooked(device, policy_index, partition, is_quick=is_quick)
-        if is_quick:
-            return found
-        with disk_errors(device):
-            expired = expired_keys(self.drive(device, policy_index).partition_rows(partition), self._rules())
-        return ScrubResult(tuple(sorted({*found.suffixes, *(key.hex()[-3:] for key in expired)})), found.looks + 1)
+    def overlooked(
+        self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
+    ) -> ScrubResult:
+        return self._files.overlooked(device, policy_index, partition, is_quick=is_quick, since_ns=since_ns)
 
     def invalidate(self, device: str, policy_index: int, partition: str, suffixes: Collection[str]) -> None:
         self._files.invalidate(device, policy_index, partition, suffixes)

@@ -15,17 +15,19 @@ class Disk:
         self.directories = directories
         self.looked = []
         self.lost = set()
+        self.look_s = 0.0
         self.clock = SimClock()
         self.patrol = Scrubber(self.clock.monotonic)
         monkeypatch.setattr(scrub, "file_count", lambda path: self.files)
 
     def look(self, partition, is_quick):
         self.looked.append((partition, is_quick))
+        self.clock.advance(self.look_s)
         return partition in self.lost, self.directories
 
-    def walk(self, count):
+    def walk(self, count, **options):
         self.looked.clear()
-        return [partition for partition, _ in self.patrol.walk("/sda/objects", range(count), self.look)]
+        return [partition for partition, _ in self.patrol.walk("/sda/objects", range(count), self.look, **options)]
 
 
 @pytest.fixture
@@ -101,3 +103,19 @@ def test_a_disk_that_cannot_be_asked_has_as_many_files_as_before(disk, monkeypat
 
 def test_the_files_of_a_real_disk_are_counted(tmp_path):
     assert scrub.file_count(str(tmp_path)) >= 0
+
+
+def test_a_drive_that_is_being_written_is_looked_at_whole(disk):
+    disk.lost = {3, 40}
+    for _ in range(2):
+        assert sorted(disk.walk(50, is_written=True)) == [3, 40]
+    disk.walk(50)
+    assert len(disk.looked) == 5
+
+
+def test_slow_rounds_during_writes_are_cut_short_and_postponed(disk):
+    disk.look_s = 0.25
+    for pause_s, is_written, expected in ((0.0, True, 13), (20.0, True, 5), (10.0, False, 13)):
+        disk.clock.advance(pause_s)
+        disk.walk(50, is_written=is_written)
+        assert len(disk.looked) == expected

@@ -5,6 +5,8 @@ file systems. The second (ALL) verifies everything: the metadata and its checksu
 CRC32C of the body. An inconsistent object is quarantined, and replication restores it from another replica. A checksum
 that an S3 client supplied is verified too, and a mismatch is logged.
 
+Packed objects are not audited by partition. The second scan reads them after the files, in their order on the drive.
+
 Invariants:
 
 1. Only data that was read and found wrong is quarantined (storage/integrity.py). An I/O error or a missing drive is
@@ -20,13 +22,14 @@ The auditor also removes old files of interrupted writes from each drive's tmp d
 
 from __future__ import annotations
 
-import hashlib
 import logging
 import random
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
+from itertools import chain, pairwise
 
 from objstore.config.errors import ConfigError, ConfigProblem
 from objstore.config.settings import reads
@@ -37,8 +40,9 @@ from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.object.passes.audit.reading import BodyReader, read_small
 from objstore.object.passes.audit.settings import TOMBSTONE_LIFE_S, ObjectAuditorSettings
-from objstore.object.passes.audit.state import AuditProgress, load, state_path
+from objstore.object.passes.audit.state import AuditProgress, ExtentProgress, load, state_path
 from objstore.object.passes.watchers import (
     DELETE,
     QUARANTINE,
@@ -50,24 +54,22 @@ from objstore.object.passes.watchers import (
 )
 from objstore.ring.part_powers import part_powers
 from objstore.runtime import green
-from objstore.runtime.checksum import EMPTY, crc32c, hasher
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
-from objstore.storage.client_checksum import ClientChecksum, client_checksum, has_server_checksum
+from objstore.storage.client_checksum import ClientChecksum, has_server_checksum
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.integrity import body_problem, client_checksum_problem
+from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.temporaries import old_temporaries, remove_old
 
-READ_AT_ONCE_BYTES = 4 << 20
-"""The number of bytes that a thread reads between two checks of the rate limit."""
-KEEP_CACHE_BYTES = 1 << 20
-"""Larger bodies are dropped from the page cache after the audit, so that they do not evict data that clients read."""
+PACKED_PER_FILE = 32
+"""The number of packed objects that are read at once, and that count as one file for files_per_second."""
 
 PASSED, QUARANTINED, ERRORS, BYTES, REMOVED = "passes", "quarantined", "errors", "bytes", "removed_temporaries"
 SWEPT = "swept_temporaries"
@@ -86,12 +88,23 @@ class PartitionAuditJob(PassJob):
     """The audit of one partition.
 
     problem: An error in the state file through which the job was found. It is logged when the job runs.
+    is_files_only: Whether other jobs cover the packed objects.
     """
 
     mode: AuditMode
     policy_index: int
     partition: str
     problem: str = ""
+    is_files_only: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ExtentAuditJob(PassJob):
+    """The audit of the packed objects in one extent (storage/packing.py). `following` is 0 for the last one."""
+
+    policy_index: int
+    extent: int
+    following: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +117,9 @@ class SweepJob(PassJob):
 
     paths: tuple[str, ...] = ()
     problem: str = ""
+
+
+AuditorJob = PartitionAuditJob | ExtentAuditJob | SweepJob
 
 
 class ObjectAuditor:
@@ -136,12 +152,13 @@ class ObjectAuditor:
         self._shuffle = shuffle
         self._threads = DeviceThreads(settings.threads_per_disk, devices.root)
         self._progress: dict[tuple[str, int, AuditMode], AuditProgress] = {}
+        self._extents: dict[tuple[str, int], ExtentProgress] = {}
         self._paces: dict[tuple[str, str], Pacer] = {}
         self._counts = {mode: Counter[str]() for mode in AuditMode}
 
     # Job discovery
 
-    def jobs(self, scope: PassScope) -> Iterator[PartitionAuditJob | SweepJob]:
+    def jobs(self, scope: PassScope) -> Iterator[AuditorJob]:
         self._counts = {mode: Counter[str]() for mode in AuditMode}
         self._progress = {}
         self._have_watchers_begun = False
@@ -172,36 +189,69 @@ class ObjectAuditor:
                 if paths:
                     yield SweepJob(key, device, tuple(paths))
 
-    def _jobs_of(self, device: str, mode: AuditMode, scope: PassScope) -> Iterator[PartitionAuditJob]:
+    def _jobs_of(self, device: str, mode: AuditMode, scope: PassScope) -> Iterator[AuditorJob]:
         for policy in self._policies:
             if not scope.has_policy(policy.index):
                 continue
+            engine = self._engines[policy.index]
             try:
                 directory = DriveDirectories(self._devices.path(device)).data(policy.index)
-                present = self._engines[policy.index].partitions(device, policy.index)
-            except (OSError, DeviceUnavailable):
+                packed = engine.packed(device, policy.index) if scope.partitions is None else None
+                present = engine.partitions(device, policy.index) if packed is None else packed.partitions_with_files()
+                extents, is_resumed = self._extents_of(device, policy.index, directory, packed, mode)
+            except (OSError, DeviceUnavailable, LockTimeout):
                 continue
-            loaded = load(self._fs, state_path(directory, mode.value))
-            partitions = [name for name in loaded.partitions if name in set(present)]
-            if not partitions:
-                partitions = present
-                self._shuffle(partitions)
-            if scope.partitions is None:
-                path = state_path(directory, mode.value)
-                self._progress[device, policy.index, mode] = AuditProgress(
-                    self._fs, path, partitions, self._clock.monotonic()
-                )
-            problem = loaded.problem
-            for partition in partitions:
-                if scope.has_partition(int(partition)):
-                    key = f"{device}/{policy.directory('objects')}/{partition}/{mode.value}"
-                    yield PartitionAuditJob(key, device, mode, policy.index, partition, problem)
+            place = f"{device}/{policy.directory('objects')}"
+            if not is_resumed:
+                partitions, problem = self._partitions_of(device, policy.index, directory, present, mode, scope)
+                for partition in filter(lambda name: scope.has_partition(int(name)), partitions):
+                    key = f"{place}/{partition}/{mode.value}"
+                    yield PartitionAuditJob(key, device, mode, policy.index, partition, problem, packed is not None)
                     problem = ""
+            for extent, following in pairwise(chain(extents, [0])):
+                yield ExtentAuditJob(f"{place}: extent {extent}", device, policy.index, extent, following)
+
+    def _partitions_of(
+        self, device: str, policy_index: int, directory: str, present: list[str], mode: AuditMode, scope: PassScope
+    ) -> tuple[list[str], str]:
+        """Returns the partitions that remain to be audited, and the problem of the state file, if any."""
+        path = state_path(directory, mode.value)
+        loaded, known = load(self._fs, path), set(present)
+        partitions = [name for name in loaded.partitions if name in known]
+        if not partitions:
+            partitions = present
+            self._shuffle(partitions)
+        if scope.partitions is None:
+            progress = AuditProgress(self._fs, path, partitions, self._clock.monotonic())
+            self._progress[device, policy_index, mode] = progress
+        return partitions, loaded.problem
+
+    def _extents_of(
+        self, device: str, policy_index: int, directory: str, packed: PackedObjects | None, mode: AuditMode
+    ) -> tuple[Iterator[int], bool]:
+        """Returns the extents that remain to be audited, and whether an interrupted audit had already reached them."""
+        if packed is None or mode is not AuditMode.ALL:
+            return iter(()), False
+        progress = self._extents[device, policy_index] = ExtentProgress(self._fs, directory, self._clock.monotonic())
+        is_resumed = progress.extent > 0 and next(packed.extents(progress.extent), None) is not None
+        return packed.extents(progress.extent if is_resumed else 0), is_resumed
 
     # Job execution
 
-    def run(self, job: PartitionAuditJob | SweepJob) -> Counts:
-        return self._sweep(job) if isinstance(job, SweepJob) else self._audit_partition(job)
+    def run(self, job: AuditorJob) -> Counts:
+        if isinstance(job, SweepJob):
+            return self._sweep(job)
+        if not self._have_watchers_begun:
+            self._have_watchers_begun = True
+            for watcher in self._watchers:
+                watcher.start(AuditMode.ALL.value)
+        counts: Counter[str] = Counter()
+        if isinstance(job, ExtentAuditJob):
+            self._audit_extent(job, counts)
+        else:
+            self._audit_partition(job, counts)
+        self._counts[AuditMode.ALL if isinstance(job, ExtentAuditJob) else job.mode].update(counts)
+        return counts
 
     def _sweep(self, job: SweepJob) -> Counts:
         """Removes old temporary files. Raises OSError, which the runner counts."""
@@ -211,27 +261,66 @@ class ObjectAuditor:
         now, age_s = self._clock.now(), self._settings.temporary_age
         return {SWEPT: self._threads.run(job.device, remove_old, self._fs, job.paths, now, age_s)}
 
-    def _audit_partition(self, job: PartitionAuditJob) -> Counts:
+    def _audit_partition(self, job: PartitionAuditJob, counts: Counter[str]) -> None:
         if job.problem:
             _log.warning("%s", job.problem)
-        if not self._have_watchers_begun:
-            self._have_watchers_begun = True
-            for watcher in self._watchers:
-                watcher.start(AuditMode.ALL.value)
-        counts: Counter[str] = Counter()
         for hash_hex in self._listed(job, counts):
             address = ObjectAddress(job.device, job.partition, job.policy_index, "", hash_hex)
             try:
-                self._audit(address, job.mode, counts)
-            except (OSError, InsufficientStorage, LockTimeout) as error:
-                self._count_error(counts, address, error)
+                self._audit_or_count(address, job.mode, counts)
             except DeviceUnavailable as error:
                 self._count_error(counts, address, error)
-                self._counts[job.mode].update(counts)
-                return counts  # The partition remains to be audited.
-        self._tick(job)
-        self._counts[job.mode].update(counts)
-        return counts
+                return  # The partition remains to be audited.
+        progress = self._progress.get((job.device, job.policy_index, job.mode))
+        if progress is not None and progress.done(job.partition, self._clock.monotonic()):
+            self._save(job.device, progress)
+
+    def _audit_extent(self, job: ExtentAuditJob, counts: Counter[str]) -> None:
+        try:
+            packed = self._engines[job.policy_index].packed(job.device, job.policy_index)
+            assert packed is not None, "only an engine that packs has extents"
+            self._wait(job.device, AuditMode.ALL)
+            found = self._threads.run(job.device, packed.objects_in, job.extent)
+            addresses = [ObjectAddress(job.device, partition, job.policy_index, "", each) for partition, each in found]
+            for first in range(0, len(addresses), PACKED_PER_FILE):
+                if first:
+                    self._wait(job.device, AuditMode.ALL)
+                self._audit_small(addresses[first : first + PACKED_PER_FILE], counts)
+        except (OSError, DeviceUnavailable, InsufficientStorage, LockTimeout) as error:
+            counts.update({ERRORS: 1, FAILURES: 1})
+            _log.error("job=%s: not audited, left unchanged: %s", job.key, error)
+            if isinstance(error, DeviceUnavailable):
+                return  # The extent remains to be audited.
+        progress = self._extents[job.device, job.policy_index]
+        if progress.advance(job.following, self._clock.monotonic()):
+            self._save(job.device, progress)
+
+    def _audit_small(self, addresses: Sequence[ObjectAddress], counts: Counter[str]) -> None:
+        """Audits objects of one drive and policy together. Any doubtful one is audited again on its own."""
+        device, engine = addresses[0].device, self._engines[addresses[0].policy_index]
+        found = self._threads.run(device, read_small, engine, self._fs, addresses, self._settings.disk_chunk_size)
+        read_bytes = 0
+        for address, reader in zip(addresses, found, strict=True):
+            if isinstance(reader, Absent):
+                continue
+            if reader is None or self._body_problem(reader) is not None:
+                self._audit_or_count(address, AuditMode.ALL, counts)
+                continue
+            read_bytes += reader.size
+            counts[PASSED] += 1
+            self._count_size(reader.size, counts)
+            if self._watchers:
+                place = engine.partition(device, address.policy_index, address.partition).location(address.hash_hex)
+                self._run_watchers(reader.stored, place, counts)
+        counts[BYTES] += read_bytes
+        self._wait_for_bytes(device, read_bytes)
+
+    def _audit_or_count(self, address: ObjectAddress, mode: AuditMode, counts: Counter[str]) -> None:
+        """Audits an object, or counts the error that prevents this. Raises DeviceUnavailable."""
+        try:
+            self._audit(address, mode, counts)
+        except (OSError, InsufficientStorage, LockTimeout) as error:
+            self._count_error(counts, address, error)
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         if self._have_watchers_begun:
@@ -252,11 +341,14 @@ class ObjectAuditor:
     def _listed(self, job: PartitionAuditJob, counts: Counter[str]) -> list[str]:
         """Returns the hash of every object of a partition that can be listed."""
         try:
-            partition = self._engines[job.policy_index].partition(job.device, job.policy_index, job.partition)
+            engine = self._engines[job.policy_index]
+            partition = engine.partition(job.device, job.policy_index, job.partition)
+            packed = engine.packed(job.device, job.policy_index) if job.is_files_only else None
         except DeviceUnavailable as error:
             self._count_error(counts, job, error)
             return []
-        found, errors = self._threads.run(job.device, partition.scan)
+        scan = partition.scan if packed is None else partial(packed.scan_files, job.partition)
+        found, errors = self._threads.run(job.device, scan)
         for problem in errors:
             self._count_error(counts, job, problem)
         return found
@@ -296,7 +388,7 @@ class ObjectAuditor:
 
     def _verify_body(self, stored: StoredObject, counts: Counter[str]) -> str | None:
         """Reads the body, and returns its defect or None. Raises OSError."""
-        reader = _Reader(stored, self._settings.disk_chunk_size, self._fs)
+        reader = BodyReader(stored, self._settings.disk_chunk_size, self._fs)
         device = stored.address.device
         while True:
             read_bytes = self._threads.run(device, reader.advance)
@@ -304,6 +396,10 @@ class ObjectAuditor:
             if not read_bytes:
                 break
             self._wait_for_bytes(device, read_bytes)
+        return self._body_problem(reader)
+
+    def _body_problem(self, reader: BodyReader) -> str | None:
+        stored = reader.stored
         if reader.size != stored.size:
             return f"the body ends after {reader.size} of {stored.size} bytes"
         problem = body_problem(stored.headers, md5_hex=reader.md5_hex, crc32c=reader.crc32c)
@@ -376,15 +472,11 @@ class ObjectAuditor:
             error,
         )
 
-    def _tick(self, job: PartitionAuditJob) -> None:
-        progress = self._progress.get((job.device, job.policy_index, job.mode))
-        now_s = self._clock.monotonic()
-        if progress is None or not progress.done(job.partition, now_s):
-            return
+    def _save(self, device: str, progress: AuditProgress | ExtentProgress) -> None:
         try:
-            self._threads.run(job.device, progress.write, now_s)
+            self._threads.run(device, progress.write, self._clock.monotonic())
         except OSError as error:
-            _log.warning("device=%s: cannot save the auditor's progress: %s", job.device, error)
+            _log.warning("device=%s: cannot save the auditor's progress: %s", device, error)
 
     def _wait(self, device: str, mode: AuditMode) -> None:
         per_second = (
@@ -399,47 +491,6 @@ class ObjectAuditor:
         pace.charge(self._clock.monotonic(), amount)
         if (seconds := pace.wait_s(self._clock.monotonic())) > 0:
             green.sleep(seconds)
-
-
-class _Reader:
-    """Reads a body in pieces and computes its checksums. advance() runs in native threads, one call at a time."""
-
-    def __init__(self, stored: StoredObject, chunk_bytes: int, fs: Fs) -> None:
-        self._stored = stored
-        self._chunk_bytes = chunk_bytes
-        self._fs = fs
-        self._md5 = hashlib.md5(usedforsecurity=False)
-        self._given = client_checksum(stored.headers)
-        self._hasher = hasher(self._given.algorithm) if self._given is not None else None
-        self.crc32c = EMPTY
-        self.size = 0
-
-    @property
-    def md5_hex(self) -> str:
-        return self._md5.hexdigest()
-
-    @property
-    def client_checksum(self) -> ClientChecksum | None:
-        """The body's checksum, computed with the algorithm of the S3 client that uploaded it."""
-        if self._given is None or self._hasher is None:
-            return None
-        return ClientChecksum(self._given.algorithm, self._hasher.digest())
-
-    def advance(self) -> int:
-        """Reads the next piece, and returns its size, or 0 at the end. Raises OSError."""
-        start, body = self.size, self._stored.body
-        while self.size - start < READ_AT_ONCE_BYTES:
-            chunk = body.pread(self._chunk_bytes, self.size)
-            if not chunk:
-                break
-            self._md5.update(chunk)
-            self.crc32c = crc32c(chunk, self.crc32c)
-            if self._hasher is not None:
-                self._hasher.update(chunk)
-            self.size += len(chunk)
-        if body.fd is not None and self._stored.size > KEEP_CACHE_BYTES and self.size > start:
-            self._fs.drop_cache(body.fd, start, self.size - start)
-        return self.size - start
 
 
 @reads(ObjectAuditorSettings)

@@ -54,7 +54,9 @@ class ObjectAuditorSettings(DaemonSettings):
     concurrency: int = setting(
         "1", number(1, WORKERS_MAX), f"Number of drives that are read concurrently. {WORKERS_DOC}"
     )
-    files_per_second: float = setting("20", decimal(0), "Maximum objects read per second and drive. 0 means no limit.")
+    files_per_second: float = setting(
+        "20", decimal(0), "Maximum objects read per second and drive; 32 packed objects count as one. 0 means no limit."
+    )
     bytes_per_second: float = setting(
         "10000000", decimal(0), "Maximum bytes read per second and drive. 0 means no limit."
     )

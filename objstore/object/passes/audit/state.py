@@ -1,7 +1,8 @@
-"""The saved progress of a drive's audit: the partitions that remain after a restart.
+"""The saved progress of a drive's audit: the work that remains after a restart.
 
     <device>/objects[-N]/auditor_status_ALL.json      {"partitions": ["12", "731"]}
     <device>/objects[-N]/auditor_status_ZBF.json
+    <device>/objects[-N]/auditor_status_packed.json   {"extent": 8192}, the next extent of packed objects
 
 The file is written at most once a minute, and emptied at the end of the audit. It only saves work. If it is missing or
 damaged, or names only partitions that do not exist, the audit restarts. See doc/formats/objects.md.
@@ -76,6 +77,31 @@ class AuditProgress:
         """Saves the remaining partitions. Raises OSError."""
         self._written_s = now_s
         self._fs.replace_file(self._path, json.dumps({"partitions": list(self._remaining)}).encode())
+
+
+class ExtentProgress:
+    """The next extent of one drive and policy, or 0 between audits. It is not thread-safe, and write() may block."""
+
+    def __init__(self, fs: Fs, data_directory: str, now_s: float) -> None:
+        """Loads the saved extent, or 0 if the file is missing or invalid. Blocks. `now_s` is monotonic time."""
+        self._fs = fs
+        self._path = state_path(data_directory, "packed")
+        self._written_s = now_s
+        try:
+            saved = json.loads(fs.content(self._path) or b"")["extent"]
+        except (OSError, ValueError, LookupError, TypeError, RecursionError):
+            saved = 0
+        self.extent = self._saved = saved if isinstance(saved, int) and saved > 0 else 0
+
+    def advance(self, extent: int, now_s: float) -> bool:
+        """Sets the next extent, and returns whether write() is due."""
+        self.extent = extent
+        return extent != self._saved and (not extent or now_s - self._written_s >= WRITE_INTERVAL_S)
+
+    def write(self, now_s: float) -> None:
+        """Saves the next extent. Raises OSError."""
+        self._written_s, self._saved = now_s, self.extent
+        self._fs.replace_file(self._path, json.dumps({"extent": self.extent}).encode())
 
 
 def _is_partition(name: object) -> bool:

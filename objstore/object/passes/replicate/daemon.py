@@ -53,6 +53,7 @@ from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.replication.scrub import Scrubber
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -175,6 +176,7 @@ class ObjectReplicator:
         self._scope = PassScope()
         self.absences = TimedOutServers(self.clock)
         self._patrol: Scrubber[tuple[str, ...]] = Scrubber(self.clock.monotonic)
+        self._scrubbed_ns: dict[str, dict[int, int]] = {}
         self._agreements: dict[tuple[str, int], InSyncCache] = {}
         self._cached_rings: dict[int, Ring] = {}
         self._changed: deque[ReplicateJob] = deque()
@@ -249,12 +251,12 @@ class ObjectReplicator:
         partitions = sorted(filter(scope.has_partition, found))
         agreements = self._cache_of(device, policy_index, ring)
         stamps = engine.change_tokens(device, policy_index, partitions, self.clock.now().seconds)
-        overlooked = self._scrub(device, policy_index, partitions)
+        unchanged = {each for each, stamp in zip(partitions, stamps, strict=True) if agreements.holds(each, stamp)}
+        overlooked = self._scrub(device, policy_index, partitions, is_written=len(unchanged) < len(partitions))
         equal: list[int] = []
         others: list[int] = []
-        for partition, stamp in zip(partitions, stamps, strict=True):
-            is_equal = partition not in overlooked and agreements.holds(partition, stamp)
-            (equal if is_equal else others).append(partition)
+        for partition in partitions:
+            (equal if partition in unchanged and partition not in overlooked else others).append(partition)
         if equal:
             yield ObjectTokenCheckJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
@@ -321,18 +323,32 @@ class ObjectReplicator:
     def _cache_path(self, directory: Path, device: str, policy_index: int) -> Path:
         return directory / f"{self.name}-{device}-{policy_index}.agreements"
 
-    def _scrub(self, device: str, policy_index: int, partitions: list[int]) -> dict[int, tuple[str, ...]]:
-        def look(partition: int, is_quick: bool) -> tuple[tuple[str, ...], int]:
-            try:
-                found = self.engines[policy_index].overlooked(device, policy_index, str(partition), is_quick=is_quick)
-            except (DomainError, OSError):
-                return (), 1  # The partition then has no change token either, so its job reports the error.
-            return found.suffixes, found.looks
-
+    def _scrub(
+        self, device: str, policy_index: int, partitions: list[int], is_written: bool
+    ) -> dict[int, tuple[str, ...]]:
         if not partitions:
             return {}
-        place = DriveDirectories(self.devices.path(device)).data(policy_index)
-        return dict(self._patrol.walk(place, partitions, look))
+        engine, place = self.engines[policy_index], DriveDirectories(self.devices.path(device)).data(policy_index)
+        scrubbed_ns = self._scrubbed_ns.setdefault(place, {})
+        # File times are coarse, so the next scrub overlaps this one.
+        now_ns = int((self.clock.now().seconds - STABLE_AFTER_S) * 1e9)
+
+        def look(partition: int, is_quick: bool) -> tuple[tuple[str, ...], int]:
+            since_ns = scrubbed_ns.get(partition)
+            try:
+                found = engine.overlooked(device, policy_index, str(partition), is_quick=is_quick, since_ns=since_ns)
+            except (DomainError, OSError):
+                return (), 1  # The partition then has no change token either, so its job reports the error.
+            scrubbed_ns[partition] = now_ns
+            return found.suffixes, found.looks
+
+        for partition in partitions:
+            scrubbed_ns.setdefault(partition, now_ns)
+        found = dict(self._patrol.walk(place, partitions, look, is_written=is_written))
+        if (packed := engine.packed(device, policy_index)) is not None:
+            expired = self._patrol.rotate(f"{place}: packed", partitions, lambda each, _: packed.scrub(str(each)))
+            found = dict(expired) | found
+        return found
 
     def _is_handoff(self, job: ReplicateJob, ring: Ring) -> bool:
         if not isinstance(job, PartitionJob):

@@ -196,6 +196,13 @@ def test_an_expired_tombstone_is_not_sent_back_to_a_replica_that_has_reclaimed_i
     assert pushed.complete and not copies.live(second, NAME)
 
 
+def test_an_expired_tombstone_leaves_replicas_that_are_in_sync(copies):
+    for node in copies.primaries(NAME):
+        copies.delete(node, NAME, RECENT - 700_000)
+    clean_pass(copies.replicator(copies.primaries(NAME)[0]))
+    assert not copies.live(copies.primaries(NAME)[0], NAME)
+
+
 @pytest.mark.parametrize("arrives", [True, False], ids=["in flight", "missed"])
 def test_a_recent_write_is_sent_only_if_it_does_not_arrive_by_itself(monkeypatch, copies, arrives):
     monkeypatch.setattr(bulk_push, "SETTLE_S", 60.0)

@@ -78,3 +78,14 @@ def test_what_is_listed_as_changed_is_not_overlooked(engine, tmp_path, is_quick)
     put(engine, ADDRESS, at=1_700_000_005.0)
     put(engine, make_address("other"))
     assert look(tmp_path, is_quick=is_quick).suffixes == ()
+
+
+@pytest.mark.parametrize("loses", ["directory", "file"])
+def test_a_loss_is_found_although_a_later_write_has_renewed_the_hashes(engine, tmp_path, loses):
+    since_ns = os.stat(directory(tmp_path)).st_ctime_ns
+    shutil.rmtree(directory(tmp_path))
+    if loses == "file":
+        directory(tmp_path).mkdir()
+    put(engine, make_address("other", partition="5"))
+    hash_later(engine, tmp_path)
+    assert look(tmp_path).suffixes == look(tmp_path, is_quick=True, since_ns=since_ns).suffixes == (ADDRESS.suffix,)

@@ -1,0 +1,83 @@
+"""The auditor's reads, which run in the threads of a drive: a large body in pieces, or many small objects at once."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from contextlib import suppress
+
+from objstore.core.errors import InsufficientStorage, LockTimeout
+from objstore.runtime.checksum import EMPTY, crc32c, hasher
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.address import ObjectAddress
+from objstore.storage.client_checksum import ClientChecksum, client_checksum
+from objstore.storage.engine import Absent, Engine, StoredObject
+from objstore.storage.replicas import AuditFailure
+
+READ_AT_ONCE_BYTES = 4 << 20
+"""The number of bytes that a thread reads between two checks of the rate limit."""
+KEEP_CACHE_BYTES = 1 << 20
+"""Larger bodies are dropped from the page cache after the audit, so that they do not evict data that clients read."""
+
+
+class BodyReader:
+    """Reads a body in pieces and computes its checksums. advance() runs in native threads, one call at a time."""
+
+    def __init__(self, stored: StoredObject, chunk_bytes: int, fs: Fs) -> None:
+        self.stored = stored
+        self._chunk_bytes = chunk_bytes
+        self._fs = fs
+        self._md5 = hashlib.md5(usedforsecurity=False)
+        self._given = client_checksum(stored.headers)
+        self._hasher = hasher(self._given.algorithm) if self._given is not None else None
+        self.crc32c = EMPTY
+        self.size = 0
+
+    @property
+    def md5_hex(self) -> str:
+        return self._md5.hexdigest()
+
+    @property
+    def client_checksum(self) -> ClientChecksum | None:
+        """The body's checksum, computed with the algorithm of the S3 client that uploaded it."""
+        if self._given is None or self._hasher is None:
+            return None
+        return ClientChecksum(self._given.algorithm, self._hasher.digest())
+
+    def advance(self) -> int:
+        """Reads the next piece, and returns its size, or 0 at the end. Raises OSError."""
+        start, body = self.size, self.stored.body
+        while self.size - start < READ_AT_ONCE_BYTES:
+            chunk = body.pread(self._chunk_bytes, self.size)
+            if not chunk:
+                break
+            self._md5.update(chunk)
+            self.crc32c = crc32c(chunk, self.crc32c)
+            if self._hasher is not None:
+                self._hasher.update(chunk)
+            self.size += len(chunk)
+        if body.fd is not None and self.stored.size > KEEP_CACHE_BYTES and self.size > start:
+            self._fs.drop_cache(body.fd, start, self.size - start)
+        return self.size - start
+
+
+def read_small(
+    engine: Engine, fs: Fs, addresses: Sequence[ObjectAddress], chunk_bytes: int
+) -> list[BodyReader | Absent | None]:
+    """Examines objects and reads their bodies to the end. Raises DeviceUnavailable.
+
+    The result is None for an object that is large, damaged or unreadable, and needs an audit of its own.
+    """
+    found: list[BodyReader | Absent | None] = [None] * len(addresses)
+    for index, address in enumerate(addresses):
+        with suppress(AuditFailure, OSError, InsufficientStorage, LockTimeout):
+            stored = engine.partition(address.device, address.policy_index, address.partition).examine(address.hash_hex)
+            if isinstance(stored, Absent):
+                found[index] = stored
+                continue
+            with stored:
+                if stored.size <= KEEP_CACHE_BYTES:
+                    reader = BodyReader(stored, chunk_bytes, fs)
+                    reader.advance()
+                    found[index] = reader
+    return found
