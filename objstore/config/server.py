@@ -85,6 +85,12 @@ class ServerSettings(PrioritySettings, StatsdSettings):
         "Proxy, under `objstore up`: save memory by running the account, container and object server of each node in "
         "one process. A new cluster with several nodes in one directory sets it.",
     )
+    combine_daemons: bool = setting(
+        "no",
+        boolean,
+        "Proxy, under `objstore up`: save memory by running the daemons of all nodes in one process, which uses at "
+        "most one core. A new cluster with several nodes in one directory sets it.",
+    )
     share_processes: bool = setting(
         "no",
         boolean,

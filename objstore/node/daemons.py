@@ -1,7 +1,8 @@
 """The daemon processes: discovery of the daemons, construction of their Runners, and the process's main function.
 
-One process can run several daemons; `objstore up` runs all daemons of a node in one. The entry points of the group
-objstore.daemon list the daemons. The first word of a daemon's name selects the ini file that contains its section.
+One process can run several daemons; `objstore up` runs all daemons of a node, or of all its nodes, in one. The entry
+points of the group objstore.daemon list the daemons. The first word of a daemon's name selects the ini file that
+contains its section.
 """
 
 from __future__ import annotations
@@ -34,9 +35,11 @@ from objstore.runtime import green
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.disk.guarded_devices import GuardedDevices
+from objstore.runtime.process.combined import combined
 from objstore.runtime.process.priority import lower_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
+from objstore.runtime.telemetry import logs
 
 ROLE = "daemons"
 _log = logging.getLogger("objstore.daemons")
@@ -95,6 +98,32 @@ def node_programs(servers: Sequence[ServerFile], log_directory: Path) -> list[Pr
         if wanted:
             found.append(Program(ROLE, node, partial(serve, wanted, EVERYTHING, log_directory)))
     return found
+
+
+def one_process(guests: Sequence[Program], servers: Sequence[ServerFile], log_directory: Path) -> Program:
+    """Returns a Program that runs the background programs of several nodes, each with its usual log file.
+
+    Raises ConfigError.
+    """
+    wanted = [plan for server in servers for plan in plans([server])]
+    host = Program(ROLE, PROXY_NODE, partial(_host, wanted, log_directory))
+    return combined([host, *(replace(guest, run=partial(_run_labelled, guest.run)) for guest in guests)])
+
+
+def _host(wanted: Sequence[DaemonPlan], log_directory: Path, worker: Worker) -> None:
+    """Sets the priority and the logs of the shared process. What no guest has logged goes to daemons.log."""
+    refused = lower_priority([priority_of(plan.settings) for plan in wanted])
+    logs.log_by_name(log_directory, lambda: green.label() or ROLE, wanted[0].server.settings.log_level)
+    for problem in refused:
+        _log.warning("%s", problem)
+    worker.ready()
+    worker.wait_for_stop()
+
+
+def _run_labelled(run: Callable[[Worker], None], worker: Worker) -> None:
+    role, node, _ = worker.program.name
+    green.set_label(role if node == PROXY_NODE else f"{role}-{node}")
+    run(worker)
 
 
 def shares(plan: DaemonPlan, scope: PassScope) -> list[WorkerShare | None]:
@@ -156,6 +185,7 @@ def runner(plan: DaemonPlan, share: WorkerShare | None = None) -> Runner[Any]:
         cluster: Cluster = load_cluster(Path(section.swift_dir))
         with storage_identity(replace(plan.server, settings=section), cluster):
             devices = GuardedDevices(section.devices, section.mount_check)
+            DRIVES.report_to(plan.settings.recon_directory, devices.root)
             the_pass = factory(
                 DaemonContext(
                     plan.name,

@@ -17,6 +17,7 @@ from typing import ParamSpec, Protocol, Self, TypeVar
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected, ClientTooSlow
 from objstore.core.timestamp import Timestamp
+from objstore.runtime import green
 from objstore.runtime.checksum import EMPTY, crc32c
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
@@ -45,6 +46,8 @@ LARGE_AT_ONCE = 16
 and need less memory."""
 KEPT_BYTES = 32 << 20
 """The limit on the memory of idle buffers. It is enough for four large uploads."""
+KEPT_S = 2.0
+"""The idle buffers are freed when no upload has ended during a period of this length."""
 
 
 class BufferPool:
@@ -58,6 +61,7 @@ class BufferPool:
         self._large_left = large_at_once
         self._kept_left = kept_bytes
         self._spare: dict[int, list[memoryview]] = {}
+        self._cancel_expiry: Callable[[], None] = lambda: None
 
     @contextmanager
     def pair(self, size_bytes: int, length: int | None) -> Iterator[tuple[memoryview, memoryview]]:
@@ -72,8 +76,15 @@ class BufferPool:
             # The buffers of a failed upload are not reused, because a thread may still be using them.
             self._give(first)
             self._give(second)
+            self._cancel_expiry()
+            self._cancel_expiry = green.call_after(KEPT_S, self.clear)
         finally:
             self._large_left += is_large
+
+    def clear(self) -> None:
+        """Frees the idle buffers."""
+        self._kept_left += sum(size_bytes * len(blocks) for size_bytes, blocks in self._spare.items())
+        self._spare.clear()
 
     def _take(self, size_bytes: int) -> memoryview:
         spare = self._spare.get(size_bytes)

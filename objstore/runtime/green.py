@@ -51,11 +51,13 @@ __all__ = [
     "current",
     "deadline",
     "is_in_pool",
+    "label",
     "may_wait",
     "on_readable",
     "park",
     "patch_sockets",
     "release_hub",
+    "set_label",
     "sleep",
     "spawn",
     "wait_any",
@@ -108,8 +110,20 @@ class Task:
 
 
 def spawn(function: Callable[P, Any], *args: P.args, **kwargs: P.kwargs) -> Task:
-    """Runs a function in a new green thread."""
-    return Task(eventlet.spawn(function, *args, **kwargs))
+    """Runs a function in a new green thread, which inherits the caller's label."""
+    thread = eventlet.spawn(function, *args, **kwargs)
+    thread.label = label()
+    return Task(thread)
+
+
+def label() -> str:
+    """Returns the label of the running green thread, or "" if it has none."""
+    return getattr(getcurrent(), "label", "")
+
+
+def set_label(text: str) -> None:
+    """Labels the running green thread and those that it spawns from now on."""
+    getcurrent().label = text
 
 
 def call_after(seconds: float, function: Callable[[], Any]) -> Callable[[], None]:

@@ -120,12 +120,15 @@ class Cluster:
         program: Sequence[str | Path] = TODAY,
         consistency: str = "",
         reads_drives: bool = False,
+        combines_daemons: bool = False,
     ) -> None:
         """Stores the options.
 
         consistency: "available" for tests that fail more replicas than a majority tolerates, or "" for the default.
         reads_drives: Whether the proxy reads local drives directly, as in a new cluster. Otherwise it sends every read
         to the object servers, as if each node were a separate machine, so that their faults are visible.
+        combines_daemons: Whether the daemons of all nodes share a process, as in a new cluster. Otherwise freezing or
+        killing a node leaves the daemons of the others alone.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
@@ -137,6 +140,7 @@ class Cluster:
         self.program = program
         self._consistency = consistency
         self._reads_drives = reads_drives
+        self._combines_daemons = combines_daemons
         # Earlier releases do not have this option.
         self._up = ("up",) if has_console or program != TODAY else ("up", "--no-console")
         self._ports: PortBlock | None = None
@@ -171,6 +175,8 @@ class Cluster:
                 self.configure_cluster("objstore", "consistency", self._consistency)
             if not self._reads_drives and self.program == TODAY:
                 self.configure("app:proxy-server", "read_local_drives", "no")
+            if not self._combines_daemons and self.program == TODAY:
+                self.configure("DEFAULT", "combine_daemons", "no")
         return self
 
     def start(self, *options: str) -> Cluster:
@@ -513,6 +519,7 @@ def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Pat
         options=options,
         program=program,
         reads_drives=True,
+        combines_daemons=True,
     )
 
 

@@ -208,7 +208,7 @@ def supervise(
             steps_program = steps.program(directory) if has_daemons else None
             extra = [each for each in (rsync, agent_program, steps_program, creation.program()) if each is not None]
             serving = programs([_gated(each, directory) for each in servers], directory.log, directory.request_history)
-            return shared_processes.arranged([*serving, *background, *extra], servers)
+            return shared_processes.arranged([*serving, *background, *extra], servers, directory.log)
         except ConfigError as error:
             raise CannotStart([str(problem) for problem in error.problems]) from None
 

@@ -147,14 +147,18 @@ def proxy_conf(
     encryption: Mapping[str, str] | None = None,
     *,
     shares_processes: bool = False,
-    combines_servers: bool = False,
+    combines_processes: bool = False,
 ) -> str:
     """Returns the text of the proxy's file.
 
     tempauth: The settings of that filter, including its users.
     encryption: The settings of that filter, or None for a proxy that has no root secret.
     """
-    sharing = {"combine_servers": combines_servers, "share_processes": shares_processes}
+    sharing = {
+        "combine_servers": combines_processes,
+        "combine_daemons": combines_processes,
+        "share_processes": shares_processes,
+    }
     text = _PROXY_CONF.format(
         pointer=_pointer("proxy-server"), ip=ip, port=port, workers=workers, tempauth=_lines(tempauth),
         pipeline=_pipeline("proxy", () if encryption is None else ("keymaster", "encryption")),

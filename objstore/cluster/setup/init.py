@@ -215,7 +215,7 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
         tempauth,
         ON_REQUEST,
         shares_processes=plan.shares_processes,
-        combines_servers=plan.nodes > 1,
+        combines_processes=plan.nodes > 1,
     )
     write_new(etc / "proxy-server.conf", text, 0o600)
 

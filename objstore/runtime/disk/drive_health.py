@@ -196,6 +196,7 @@ class DriveBreakers:
         self._drives: dict[str, DriveBreaker] = {}
         self._reporter = green.ThreadPool(1)
         self._reported_at: dict[str, float] = {}
+        self._report_directories: dict[str, Path] = {}
         self.configure(TIMEOUT_S, None)
 
     def configure(self, timeout_s: float, report_directory: Path | None) -> None:
@@ -208,6 +209,10 @@ class DriveBreakers:
         self.slow_s = max(timeout_s / 4, 2 * TICK_S)
         self.late_s = max(timeout_s / 16, TICK_S)
         self.report_directory = report_directory
+
+    def report_to(self, directory: Path, root: str) -> None:
+        """Sets another report directory for the drives in `root`, in a process that serves several nodes."""
+        self._report_directories[root] = directory
 
     def find(self, path: str) -> DriveBreaker | None:
         """Returns the breaker of the drive at an absolute path. Does not touch the drive. Any thread may call this.
@@ -227,9 +232,10 @@ class DriveBreakers:
         """Publishes the state of a drive. The recon cache is on disk too, so a native thread writes it."""
         now = green.monotonic()
         is_due = now - self._reported_at.get(drive.path, 0.0) >= failed_drives.REFRESH_S and not self._reporter.busy
-        if self.report_directory is not None and (is_change or is_due):
+        directory = self._report_directories.get(os.path.dirname(drive.path), self.report_directory)
+        if directory is not None and (is_change or is_due):
             self._reported_at[drive.path] = now
-            self._reporter.start(failed_drives.publish, self.report_directory, drive.name, drive.problem)
+            self._reporter.start(failed_drives.publish, directory, drive.name, drive.problem)
 
 
 DRIVES = DriveBreakers()

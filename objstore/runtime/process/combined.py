@@ -3,25 +3,27 @@
 The first program is the host. It names the process and sets its log file and priority. The others are its guests. Each
 program runs in a green thread, and starts when the previous one is ready. If one of them fails, the process ends, and
 the supervisor restarts them all.
+
+A guest may belong to another node than the host. The supervisor stops such a guest by replacing the process with one
+that runs only the other programs, so they must tolerate a restart at any time, and must not listen on an address.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 
 from objstore.runtime import green
 from objstore.runtime.process.worker import Program, Worker
 
 
 def combined(programs: Sequence[Program]) -> Program:
-    """Returns a Program that runs the given ones. They must belong to one node, and must not block the event loop."""
-    assert len({program.node for program in programs}) == 1, programs
+    """Returns a Program that runs the given ones. They must not block the event loop."""
+    assert all(program.node == programs[0].node or not program.addresses for program in programs), programs
     if len(programs) == 1:
         return programs[0]
     addresses = tuple(address for program in programs for address in program.addresses)
-    return replace(programs[0], run=partial(_run, programs), addresses=addresses, parts=tuple(programs))
+    return replace(programs[0], run=_run, addresses=addresses, parts=tuple(programs))
 
 
 class _PartWorker(Worker):
@@ -53,9 +55,9 @@ class _PartWorker(Worker):
             self._events.put(None)
 
 
-def _run(programs: Sequence[Program], process: Worker) -> None:
+def _run(process: Worker) -> None:
     green.patch_sockets()
-    events, stop = green.Queue(), green.Future()
+    programs, events, stop = process.program.parts, green.Queue(), green.Future()
 
     def await_event() -> None:
         if (error := events.get()) is not None:

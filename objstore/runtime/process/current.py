@@ -18,6 +18,7 @@ from setproctitle import setproctitle
 
 _PR_SET_PDEATHSIG = 1
 _PR_SET_DUMPABLE = 4
+_M_ARENA_MAX = -8
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -76,6 +77,18 @@ def drop_privileges(user: str) -> None:
 def release_memory() -> None:
     """Returns freed memory to the kernel. The C library retains it otherwise, and a burst of clients leaves a lot."""
     gc.collect()
+    trim_heap()
+
+
+def use_one_heap() -> None:
+    """Makes all threads allocate from one heap. glibc would keep free memory in up to eight heaps for each core."""
+    configure = getattr(_libc, "mallopt", None)
+    if configure is not None:
+        configure(_M_ARENA_MAX, 1)
+
+
+def trim_heap() -> None:
+    """Returns the free pages of the C library's heap to the kernel. Other threads keep running meanwhile."""
     trim = getattr(_libc, "malloc_trim", None)
     if trim is not None:
         trim(0)

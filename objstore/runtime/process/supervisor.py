@@ -10,6 +10,9 @@ A child passes through these states:
     starting | ready -> waiting -> starting        it died, and is restarted with exponential backoff
     ready -> held                                  stop-node: it stays down, with its sockets closed, until start-node
 
+A process that has guests from several nodes (combined.py) is never held. It is replaced whenever one of them is stopped
+or started, and its successor leaves out the programs of the nodes that are held.
+
 However the parent ends, the kernel kills its children (PR_SET_PDEATHSIG).
 """
 
@@ -24,7 +27,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -54,7 +57,10 @@ class CannotStart(Exception):
 
 @dataclass(slots=True)
 class _Child:
-    """The state of one program's process. After a reload, the draining process and its successor each have one."""
+    """The state of one program's process. After a reload, the draining process and its successor each have one.
+
+    left_out: The nodes whose guests the process does not run, because they were held when it started.
+    """
 
     program: Program
     state: str = "starting"
@@ -66,6 +72,7 @@ class _Child:
     kill_at: float = float("inf")
     ready_fd: int = -1
     is_replaced: bool = False
+    left_out: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +143,7 @@ class Supervisor:
         process is left running in that case.
         """
         current.raise_descriptor_limit()
+        current.use_one_heap()
         programs = list(self._plan())
         self._bind(programs)
         if self._options.user:
@@ -218,6 +226,8 @@ class Supervisor:
         self._sockets.update(opened)
 
     def _start(self, child: _Child) -> None:
+        child.left_out = child.program.guest_nodes & self._held_nodes()
+        parts = tuple(part for part in child.program.parts if part.node not in child.left_out)
         read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
         parent_pid = os.getpid()
         sys.stdout.flush()
@@ -227,7 +237,7 @@ class Supervisor:
         pid = current.fork()
         if pid == 0:
             os.close(read_fd)
-            self._run_child(child.program, parent_pid, write_fd)
+            self._run_child(replace(child.program, parts=parts), parent_pid, write_fd)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
         os.close(write_fd)
         child.pid, child.state, child.ready_fd = pid, "starting", read_fd
@@ -381,8 +391,10 @@ class Supervisor:
             return ("stopping",)
         current.notify_systemd(f"RELOADING=1\nMONOTONIC_USEC={time.monotonic_ns() // 1000}")
         try:
-            programs = [program for program in self._plan() if node in (None, program.node)]
-            held = {child.program.node for child in self._children if child.state == "held"}
+            planned = self._plan()
+            names = self._names_to_reload(planned, node)
+            programs = [program for program in planned if program.name in names]
+            held = self._held_nodes()
             self._bind([program for program in programs if program.node not in held])
         except CannotStart as error:
             for line in error.lines:
@@ -390,7 +402,7 @@ class Supervisor:
             current.notify_systemd("READY=1")
             return error.lines
         for child in list(self._children):
-            if node not in (None, child.program.node):
+            if child.program.name not in names:
                 continue
             if child.state in ("held", "waiting"):
                 self._children.remove(child)
@@ -398,16 +410,21 @@ class Supervisor:
                 child.is_replaced = True
         gc.collect()
         gc.freeze()
-        fresh = [_Child(program) for program in programs]
+        fresh = [_Child(program, "held" if program.node in held else "starting") for program in programs]
         self._children += fresh
         for child in fresh:
-            if child.program.node in held:
-                child.state = "held"
-            else:
+            if child.state != "held":
                 self._start(child)
         self._report("reloading the configuration")
         self._retire_replaced()
         return ()
+
+    def _names_to_reload(self, planned: Sequence[Program], node: str | None) -> set[tuple[str, str, int]]:
+        """Returns the names of the old and new processes that run a program of the node, or all names for None."""
+        running = [child.program for child in self._children if child.state != "draining"]
+        if {each.name for each in planned if each.guest_nodes} != {each.name for each in running if each.guest_nodes}:
+            node = None  # The programs of other nodes move to other processes too.
+        return {each.name for each in (*planned, *running) if node in (None, each.node, *each.guest_nodes)}
 
     def _retire_replaced(self) -> None:
         """Drains the old processes as soon as every new one is ready, and closes unused sockets."""
@@ -445,17 +462,18 @@ class Supervisor:
         ]
         rows += [
             {
-                "pid": child.pid or None,
+                "pid": None if program.node in child.left_out else child.pid or None,
                 "role": program.role,
                 "node": program.node,
                 "device": program.device,
                 "ports": [port for _, port in program.addresses],
-                "state": child.state,
+                "state": "held" if program.node in child.left_out else child.state,
                 "worker": program.index,
                 "restarts": child.restarts,
             }
             for child in self._children
             for program in child.program.parts or (child.program,)
+            if not (program.node in child.left_out and child.state == "draining")
         ]
         return {"ok": True, "directory": self._options.title, "state": self._state(), "processes": rows}
 
@@ -488,6 +506,7 @@ class Supervisor:
                 _signal(child, signal.SIGTERM)
                 child.kill_at = time.monotonic() + self._options.grace_s + _KILL_MARGIN_S
         self._close_unused()
+        children += self._replace_hosts_of(node, is_killed=bool(message.get("kill")))
         self._report(
             f"node {node}: {'killed' if message.get('kill') else 'stopped'}; it stays down until it is started"
         )
@@ -506,8 +525,27 @@ class Supervisor:
             return {"ok": False, "error": "; ".join(error.lines)}
         for child in held:
             self._start(child)
+        self._replace_hosts_of(node)
         self._report(f"node {node}: started")
         return {"ok": True}
+
+    def _replace_hosts_of(self, node: str, *, is_killed: bool = False) -> list[_Child]:
+        """Restarts the processes in which a node has guests, and returns the old ones.
+
+        The successor starts at once, because a process cannot exit while one of its threads waits for a hung drive.
+        """
+        hosts = [child for child in self._children if node in child.program.guest_nodes and child.state != "draining"]
+        for host in hosts:
+            if is_killed:
+                _signal(host, signal.SIGKILL)
+            self._drain(host, self._options.grace_s)
+            successor = _Child(host.program, restarts=host.restarts, is_replaced=host.is_replaced)
+            self._children.append(successor)
+            self._start(successor)
+        return hosts
+
+    def _held_nodes(self) -> set[str]:
+        return {child.program.node for child in self._children if child.state == "held"}
 
     def _nodes(self) -> list[str]:
         return sorted({child.program.node for child in self._children} - {"-"})

@@ -14,12 +14,14 @@ from dataclasses import dataclass, field
 
 from objstore.runtime import green
 from objstore.runtime.net.listen import BACKLOG, Address
+from objstore.runtime.process import current
 
 EX_CONFIG = 78
 READY = b"r"
 REFUSAL = b"x"
 # A pipe buffers this much without a reader.
 REFUSAL_BYTES = 32 << 10
+TRIM_INTERVAL_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +34,7 @@ class Program:
     origin: The setting that the addresses came from, for error messages.
     backlog: The number of connections that may wait to be accepted on each address.
     runs_once: The program is a task, which is not restarted after it has succeeded.
-    parts: The programs that share this process (combined.py), if there are several.
+    parts: The programs that share this process (combined.py), if there are several. They may belong to other nodes.
     """
 
     role: str
@@ -49,6 +51,11 @@ class Program:
     @property
     def name(self) -> tuple[str, str, int]:
         return self.role, self.node, self.index
+
+    @property
+    def guest_nodes(self) -> frozenset[str]:
+        """The other nodes that have a program in this process."""
+        return frozenset(part.node for part in self.parts) - {self.node}
 
     def __str__(self) -> str:
         return f"{self.role} {self.node}" + (f" #{self.index}" if self.index else "")
@@ -97,10 +104,15 @@ class Worker:
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
 
     def wait_for_stop(self) -> None:
-        """Suspends the green thread until the supervisor asks this process to stop."""
+        """Suspends the green thread until the supervisor asks this process to stop.
+
+        Meanwhile it returns free memory to the kernel, which a process would otherwise keep from its busiest moment.
+        """
         while not self._is_stopping:
-            green.wait_readable(self._stop_fd)
             try:
+                green.wait_readable(self._stop_fd, TRIM_INTERVAL_S)
                 self._is_stopping = signal.SIGTERM in os.read(self._stop_fd, 64)
+            except green.TimedOut:
+                current.trim_heap()
             except BlockingIOError:
                 continue

@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache
 from pathlib import Path
 
 SIZE_LIMIT = 32 << 20
@@ -204,10 +204,32 @@ def log_to_file(path: Path, level: str = "INFO") -> None:
 
     It is called once per process, after the fork. The stem of the file's name identifies the process in a stream.
     """
+    _replace_handlers(_handler_of(path), level)
+
+
+def log_by_name(directory: Path, name: Callable[[], str], level: str = "INFO") -> None:
+    """Works like log_to_file() for a process with several logs. Each record goes to `directory`/NAME.log.
+
+    name: Returns the name of the log that the calling code uses.
+    """
+    _replace_handlers(_FileByName(directory, name), level)
+
+
+class _FileByName(logging.Handler):
+    def __init__(self, directory: Path, name: Callable[[], str]) -> None:
+        super().__init__()
+        self._current_name = name
+        self._handler = cache(lambda name: _handler_of(directory / f"{name}.log"))
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self._handler(self._current_name()).emit(record)
+
+
+def _handler_of(path: Path) -> logging.Handler:
     handler = (_output.stream or RotatedFile)(path)
     text = LineFormatter(path.stem if is_streamed() else "")
     handler.setFormatter(JsonFormatter(path.stem) if _output.is_json else text)
-    _replace_handlers(handler, level)
+    return handler
 
 
 def log_to_stderr(level: str = "INFO") -> None:
