@@ -46,7 +46,7 @@ LARGE_AT_ONCE = 16
 and need less memory."""
 KEPT_BYTES = 32 << 20
 """The limit on the memory of idle buffers. It is enough for four large uploads."""
-KEPT_S = 2.0
+KEPT_S = 5.0
 """The idle buffers are freed when no upload has ended during a period of this length."""
 
 

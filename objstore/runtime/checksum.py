@@ -1,20 +1,17 @@
 """The CRC32C that protects a body between its PUT and every later read, and the CRCs that S3 clients use.
 
-This is the only module that imports google_crc32c and anycrc. Their C code runs at memory speed (22 and 9 GB/s
-measured, where MD5 reaches 0.7 GB/s). Object metadata and footers hold the CRC32C as 8 lower-case hex digits.
+This is the only module that imports google_crc32c and anycrc. Their C code runs at memory speed, ten or more times as
+fast as MD5. Object metadata and footers hold the CRC32C as 8 lower-case hex digits.
 """
 
 from __future__ import annotations
 
-import ctypes
 import hashlib
 import os
 from collections.abc import Callable
-from types import ModuleType
 from typing import Protocol
 
 import anycrc
-import google_crc32c
 from google_crc32c import extend
 
 BLOCK_BYTES = 1 << 18
@@ -22,43 +19,18 @@ BLOCK_BYTES = 1 << 18
 
 EMPTY = 0
 
-
-_COPY_BYTES = 1 << 16
-"""Below this size, copying a buffer costs less than finding its address."""
-
-
-def _by_address() -> Callable[[int, object, int], int] | None:
-    """Returns the C library's function (previous, address, count) -> CRC32C, or None if it is not accessible.
-
-    PyDLL keeps the GIL, because about 40 µs per MiB does not justify releasing and reacquiring it.
-    """
-    module: ModuleType | None = getattr(google_crc32c, "_crc32c", None)
-    try:
-        function = ctypes.PyDLL(module.__file__).crc32c_extend if module else None
-    except (OSError, AttributeError):
-        return None
-    if function is not None:
-        function.argtypes = [ctypes.c_uint32, ctypes.c_void_p, ctypes.c_size_t]
-        function.restype = ctypes.c_uint32
-    return function
-
-
-_extend_by_address = _by_address()
+_LONG_BYTES = 1 << 14
+"""From this size on, anycrc computes a CRC32C sooner than google_crc32c, whose calls have less overhead. The latter
+also bypasses the L2 cache, which makes it up to three times as slow on Intel servers."""
+_CRC32, _CRC32C, _CRC64NVME = anycrc.Model("CRC32"), anycrc.Model("CRC32C"), anycrc.Model("CRC64-NVME")
+_MODELS = {"crc32": _CRC32, "crc32c": _CRC32C, "crc64nvme": _CRC64NVME}
 
 
 def crc32c(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> int:
     """Returns the CRC32C of the bytes that `previous` covers, followed by `data`."""
-    if isinstance(data, bytes):
-        return int(extend(previous, data))
-    size = len(data)
-    if size < _COPY_BYTES or _extend_by_address is None or (isinstance(data, memoryview) and data.readonly):
-        return int(extend(previous, bytes(data)))
-    # google_crc32c accepts only bytes. Without this path, every block of an upload would be copied for its checksum.
-    return _extend_by_address(previous, ctypes.addressof(ctypes.c_char.from_buffer(data)), size)
-
-
-_CRC32, _CRC64NVME = anycrc.Model("CRC32"), anycrc.Model("CRC64-NVME")
-_MODELS = {"crc32": _CRC32, "crc32c": anycrc.Model("CRC32C"), "crc64nvme": _CRC64NVME}
+    if len(data) < _LONG_BYTES:
+        return int(extend(previous, data if isinstance(data, bytes) else bytes(data)))
+    return int(_CRC32C.calc(data, previous))
 
 
 def crc32(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> int:
@@ -123,9 +95,9 @@ def crc32c_of_file(fd: int, size_bytes: int) -> int:
         block = os.pread(fd, min(BLOCK_BYTES, size_bytes - offset), offset)
         if not block:
             break
-        value = extend(value, block)
+        value = crc32c(block, value)
         offset += len(block)
-    return int(value)
+    return value
 
 
 def crc_text(value: int) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from objstore.object.upload import LARGE, BufferPool, UploadReceiver
+from objstore.runtime import green
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.storage.memory.engine import MemoryEngine
@@ -50,6 +51,18 @@ def test_buffers_are_used_again_but_not_those_of_an_upload_that_failed():
         raise OSError
     with blocks.pair(PAGE, None) as third:
         assert set(map(id, first)) == set(map(id, second)) and not set(map(id, first)) & set(map(id, third))
+
+
+def test_idle_buffers_are_freed_and_later_ones_are_kept_again(monkeypatch):
+    monkeypatch.setattr("objstore.object.upload.KEPT_S", 0.0)
+    blocks = BufferPool(kept_bytes=2 * PAGE)
+    with blocks.pair(PAGE, None) as first:
+        pass
+    green.sleep(0)
+    with blocks.pair(PAGE, None) as second:
+        assert not set(map(id, first)) & set(map(id, second))
+    with blocks.pair(PAGE, None) as third:
+        assert set(map(id, second)) == set(map(id, third))
 
 
 def test_as_much_as_said_is_kept():

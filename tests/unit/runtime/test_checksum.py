@@ -5,7 +5,6 @@ import os
 
 import pytest
 
-from objstore.runtime import checksum
 from objstore.runtime.checksum import EMPTY, crc32c, crc_text
 
 LARGE = os.urandom(300_001)
@@ -32,12 +31,14 @@ def test_is_that_of_the_bytes(holder, data):
     assert crc32c(holder(data)) == crc32c(data)
 
 
-@pytest.mark.parametrize("cut", [0, 1, 65_535, 65_536, 150_000, len(LARGE)])
+@pytest.mark.parametrize("cut", [0, 1, 16_383, 16_384, 150_000, len(LARGE)])
 def test_goes_on_where_it_stopped(cut):
     view = memoryview(bytearray(LARGE))
     assert crc32c(view[cut:], crc32c(view[:cut])) == crc32c(LARGE)
 
 
-def test_copies_where_the_library_cannot_be_reached(monkeypatch):
-    monkeypatch.setattr(checksum, "_extend_by_address", None)
-    assert crc32c(bytearray(LARGE), EMPTY) == crc32c(LARGE)
+def test_long_and_short_pieces_give_the_same_value():
+    value = EMPTY
+    for start in range(0, len(LARGE), 1000):
+        value = crc32c(LARGE[start : start + 1000], value)
+    assert value == crc32c(LARGE)
