@@ -9,7 +9,8 @@
 PSS counts a page that N processes share as 1/N of a page for each (/proc/PID/smaps_rollup). CPU is the user plus system
 time divided by the duration of the measurement. The budgets are 700 MB and 3 % of one core for all processes including
 the daemons, whether the cluster is empty or filled. In a filled cluster, the directories of one object and one
-container are then removed from a drive. Each must be restored within a minute.
+container are then removed from a drive. Each must be restored within a minute. A filled cluster uses
+Swift's layout; many_objects.py measures the packed engine.
 """
 
 from __future__ import annotations
@@ -142,7 +143,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name) / "cluster"
         if contents.containers:
-            subprocess.run([*command, "init", str(directory), "--port", "0"], check=True, stdout=subprocess.DEVNULL)
+            init = [*command, "init", str(directory), "--port", "0", "--engine", "files"]
+            subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
             fill(ClusterDirectory(directory), contents)
         up = [*command, "up", str(directory), "--detach", *([] if contents.containers else ["--port", "0"])]
         begin = time.monotonic()

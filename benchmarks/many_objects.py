@@ -58,7 +58,6 @@ REPLICATION_MS_PER_PUT = 0.1
 RESTORED_S = 70.0
 """One pass of the node that has lost the replica notices that, and one pass of another node restores it."""
 INTERVAL_S = 30.0
-_ENGINES = {"packed": "egg:objstore#packed", "files": "egg:swift#replication.fs"}
 _OBJECTS_PER_CONTAINER = 100_000
 _PATIENCE_S = 900.0
 _SENT = re.compile(r"pass ended daemon=object-replicator .* objects=(\d+)")
@@ -80,19 +79,20 @@ class Bench:
         with self._running(interval_s=1.0):
             until(lambda: self._is_in_sync(node), "the replicator has recorded the sync state", _PATIENCE_S)
             time.sleep(RING_KNOWN_S)  # A replicator requests no backfill in its first seconds.
-            used_s, drive = self._used_s(), self.cluster.device_path(node)
+            before, drive = self._used_by_role(), self.cluster.device_path(node)
             for name in ("votes", "objects"):
                 (drive / name).rename(drive / f"lost-{name}")
             began_s = time.monotonic()
             until(lambda: self._is_in_sync(node), "the drive is in sync again", _PATIENCE_S, 0.05)
-            elapsed_s, used_s = time.monotonic() - began_s, self._used_s() - used_s
+            elapsed_s, after = time.monotonic() - began_s, self._used_by_role()
         missing = len(expected - self._objects_on(node))
         for name in ("votes", "objects"):
             shutil.rmtree(drive / f"lost-{name}")
         rate = len(expected) / elapsed_s
+        costs = {role: (after[role] - before[role]) / len(expected) * 1e3 for role in after}
         self._show(
             f"rebuild: {len(expected)} objects in {elapsed_s:.1f} s, {rate:.0f} a second (budget {REBUILD_PER_S}), "
-            f"{used_s / len(expected) * 1e3:.3f} CPU-ms each, {missing} missing"
+            f"{missing} missing, {sum(costs.values()):.3f} CPU-ms each: {_listed(costs)}"
         )
         return rate >= REBUILD_PER_S and not missing
 
@@ -117,8 +117,8 @@ class Bench:
             time.sleep(self.seconds)
             after, elapsed_s = self._used_by_role(), time.monotonic() - began_s
         shares = {role: (after[role] - before[role]) / elapsed_s * 100 for role in after}
-        roles, percent = ", ".join(f"{role} {share:.2f}" for role, share in shares.items()), sum(shares.values())
-        self._show(f"idle: {percent:.2f} % of a core (budget {IDLE_PERCENT:g}): {roles}")
+        percent = sum(shares.values())
+        self._show(f"idle: {percent:.2f} % of a core (budget {IDLE_PERCENT:g}): {_listed(shares)}")
         return percent < IDLE_PERCENT
 
     def writes(self) -> bool:
@@ -237,6 +237,10 @@ class Bench:
         print(line, file=self.stdout, flush=True)
 
 
+def _listed(by_name: dict[str, float]) -> str:
+    return ", ".join(f"{name} {figure:.3f}" for name, figure in by_name.items())
+
+
 MEASUREMENTS: dict[str, Callable[[Bench], bool]] = {
     each.__name__: each for each in (Bench.rebuild, Bench.restart, Bench.idle, Bench.writes, Bench.loss)
 }
@@ -249,18 +253,17 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser.add_argument("what", nargs="+", choices=MEASUREMENTS)
     parser.add_argument("--objects", type=int, default=100_000, help="default: %(default)s")
     parser.add_argument("--bytes", type=int, default=4096, help="size of each object (default: %(default)s)")
-    parser.add_argument("--engine", choices=_ENGINES, default="packed", help="default: %(default)s")
+    parser.add_argument("--engine", choices=("packed", "files"), default="packed", help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=60.0, help="duration of idle and writes (default: 60)")
     parser.add_argument("--dir", type=Path, help="keep the cluster here, and reuse it if it exists")
     options = parser.parse_args(argv)
     contents = Contents(options.objects, 0, -(-options.objects // _OBJECTS_PER_CONTAINER), options.bytes)
 
     with tempfile.TemporaryDirectory(prefix="many-objects-") as folder:
-        cluster = like_a_newcomers(options.dir or Path(folder) / "cluster")
+        cluster = like_a_newcomers(options.dir or Path(folder) / "cluster", "--engine", options.engine)
         try:
             if not cluster.directory.exists:
-                cluster.use_engine(_ENGINES[options.engine])
-                fill(cluster.directory, contents)
+                fill(cluster.init().directory, contents)
             bench = Bench(cluster, contents, options.seconds, stdout)
             return int(not all([MEASUREMENTS[name](bench) for name in options.what]))
         finally:

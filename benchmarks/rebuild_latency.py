@@ -115,7 +115,7 @@ def main(argv: Sequence[str], *, stdout: TextIO, stderr: TextIO) -> int:
     parser.add_argument("--method", choices=("rsync", "ssync"), default="rsync")
     options = parser.parse_args(argv)
     with tempfile.TemporaryDirectory(prefix="rebuild-latency-") as folder:
-        cluster = like_a_newcomers(Path(folder) / "cluster")
+        cluster = like_a_newcomers(Path(folder) / "cluster", "--engine", "files")
         cluster.configure("object-replicator", "sync_method", options.method, kind="object")
         cluster.configure("object-replicator", "interval", INTERVAL_S, kind="object")
         try:

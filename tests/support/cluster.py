@@ -121,6 +121,7 @@ class Cluster:
         consistency: str = "",
         reads_drives: bool = False,
         engine: str = "",
+        combines_daemons: bool = False,
     ) -> None:
         """Stores the options.
 
@@ -128,6 +129,8 @@ class Cluster:
         reads_drives: Whether the proxy reads local drives directly, as in a new cluster. Otherwise it sends every read
         to the object servers, as if each node were a separate machine, so that their faults are visible.
         engine: "files" for tests that rely on Swift's layout, or "" for the default of a new cluster.
+        combines_daemons: Whether the daemons of all nodes share a process, as in a new cluster. Otherwise freezing or
+        killing a node leaves the daemons of the others alone.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
@@ -139,6 +142,7 @@ class Cluster:
         self.program = program
         self._consistency = consistency
         self._reads_drives = reads_drives
+        self._combines_daemons = combines_daemons
         # Earlier releases do not have this option.
         self._up = ("up",) if has_console or program != TODAY else ("up", "--no-console")
         self._ports: PortBlock | None = None
@@ -173,6 +177,8 @@ class Cluster:
                 self.configure_cluster("objstore", "consistency", self._consistency)
             if not self._reads_drives and self.program == TODAY:
                 self.configure("app:proxy-server", "read_local_drives", "no")
+            if not self._combines_daemons and self.program == TODAY:
+                self.configure("DEFAULT", "combine_daemons", "no")
         return self
 
     def start(self, *options: str) -> Cluster:
@@ -515,6 +521,7 @@ def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Pat
         options=options,
         program=program,
         reads_drives=True,
+        combines_daemons=True,
     )
 
 
