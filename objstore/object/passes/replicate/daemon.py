@@ -3,7 +3,8 @@
 The basic job is one partition of one policy on one drive. A primary compares suffix hashes with the other primaries,
 and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
 each peer (replication/in_sync_cache.py). Changed partitions first go through a digest exchange, many per job, and only
-those that differ are compared individually (replication/objects/digest_exchange.py).
+those that differ are compared individually (replication/objects/digest_exchange.py). A drive that packs small objects
+first compares and pushes those in bulk (packed.py), which usually leaves nothing for these steps.
 
 A handoff pushes everything to all primaries and then removes its own replica:
 
@@ -28,6 +29,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain
 from pathlib import Path
 
 from objstore.consistency.sync_state import STALE_PARTITIONS
@@ -37,6 +39,7 @@ from objstore.core.policy import Policies, policy_directory
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
 from objstore.object.passes.replicate.maintenance import MaintenanceJob
+from objstore.object.passes.replicate.packed import BulkReplication, PackedHandoffsJob, PackedPrimariesJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.peers.failure import NodeFailure
@@ -57,8 +60,9 @@ from objstore.storage.address import is_partition
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Engines, StoredPartition
 from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
+from objstore.storage.packing import packing
 from objstore.storage.replicas import ObjectReplica
-from objstore.wire.replication.summaries import PARTITIONS_MAX, PartitionSummary
+from objstore.wire.replication.summaries import PACKED_PARTITIONS_MAX, PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
 _LOCK_TIMEOUT_S = 5.0
@@ -119,7 +123,14 @@ class UnavailableDriveJob(PassJob):
 
 
 ReplicateJob = (
-    PartitionJob | ObjectTokenCheckJob | DigestExchangeJob | ObjectBackfillJob | UnavailableDriveJob | MaintenanceJob
+    PartitionJob
+    | ObjectTokenCheckJob
+    | DigestExchangeJob
+    | PackedPrimariesJob
+    | PackedHandoffsJob
+    | ObjectBackfillJob
+    | UnavailableDriveJob
+    | MaintenanceJob
 )
 
 
@@ -247,13 +258,35 @@ class ObjectReplicator:
         if equal:
             yield ObjectTokenCheckJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
-        to_exchange = []
+        is_packing = self._is_packing(device, policy_index)
+        to_exchange, handoffs = [], []
         for partition in others:
-            if partition in overlooked or self._peers(device, ring, partition) is None:
+            is_primary = self._peers(device, ring, partition) is not None
+            if is_packing and not is_primary and partition < ring.partition_count:
+                handoffs.append(partition)
+            elif partition in overlooked or not is_primary:
                 yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
             else:
                 to_exchange.append(partition)
-        yield from _digest_jobs(device, policy_index, to_exchange)
+        for some in _groups(handoffs, PARTITIONS_MAX):
+            yield PackedHandoffsJob(f"{_place(device, policy_index)}: handoff {some[0]}", device, policy_index, some)
+        yield from self._comparison_jobs(device, policy_index, to_exchange)
+
+    def _comparison_jobs(self, device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[ReplicateJob]:
+        if not self._is_packing(device, policy_index):
+            yield from _digest_jobs(device, policy_index, partitions)
+            return
+        # Adjacent partitions are adjacent in the index, so only the groups are shuffled.
+        groups = list(_groups(sorted(partitions), PACKED_PARTITIONS_MAX))
+        self.random.shuffle(groups)
+        for some in groups:
+            yield PackedPrimariesJob(f"{_place(device, policy_index)}: packed {some[0]}", device, policy_index, some)
+
+    def _is_packing(self, device: str, policy_index: int) -> bool:
+        try:
+            return packing(self.engines[policy_index].packed(device, policy_index)) is not None
+        except DeviceUnavailable:
+            return False  # The drive's jobs report this.
 
     def _peers(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation] | None:
         """Returns the other primaries, or None if the drive is not a primary."""
@@ -303,7 +336,7 @@ class ObjectReplicator:
 
     def _is_handoff(self, job: ReplicateJob, ring: Ring) -> bool:
         if not isinstance(job, PartitionJob):
-            return False
+            return isinstance(job, PackedHandoffsJob)
         number = int(job.partition)
         return number < ring.partition_count and self._peers(job.device, ring, number) is None
 
@@ -319,6 +352,10 @@ class ObjectReplicator:
             return self._backfill(job)
         if isinstance(job, DigestExchangeJob):
             return self._exchange_digests(job)
+        if isinstance(job, PackedPrimariesJob):
+            return self._synchronise_packed(job)
+        if isinstance(job, PackedHandoffsJob):
+            return self._revert_packed(job)
         return self._compare(job) if isinstance(job, ObjectTokenCheckJob) else self._replicate(job)
 
     def _backfill(self, job: ObjectBackfillJob) -> Counts:
@@ -343,7 +380,7 @@ class ObjectReplicator:
         found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
         for failure in found.failures:
             _log.warning("job=%s: %s", job.key, failure.reason)
-        self._changed.extend(_digest_jobs(job.device, job.policy_index, [*found.changed]))
+        self._changed.extend(self._comparison_jobs(job.device, job.policy_index, [*found.changed]))
         count = len(job.partitions) - len(found.changed)
         return {"attempted": count, "success": count, "hashmatch": found.same, FAILURES: len(found.failures)}
 
@@ -375,6 +412,36 @@ class ObjectReplicator:
         engine = self.engines[job.policy_index]
         own = self.threads.run(job.device, summarise, engine, self.clock, job.device, job.policy_index, [*peers])
         return matching_partitions(own, peers, ask)
+
+    def _synchronise_packed(self, job: PackedPrimariesJob) -> Counts:
+        ring = self.rings.current(job.policy_index)
+        peers = {
+            partition: nodes
+            for partition in job.partitions
+            if ring is not None and (nodes := self._peers(job.device, ring, partition)) is not None
+        }
+        bulk = BulkReplication(job, self.deliverer, self.absences)
+        try:
+            left = [*bulk.synchronise(peers), *(each for each in job.partitions if each not in peers)]
+        except (DomainError, OSError) as error:
+            self._fail(bulk.counts, job, str(error))
+            return bulk.counts
+        if (agreements := self._agreements.get((job.device, job.policy_index))) is not None:
+            for partition, matching in bulk.matching.items():
+                agreements.note(partition, matching.own, matching.others)
+        self.random.shuffle(left)
+        self._changed.extend(_digest_jobs(job.device, job.policy_index, left))
+        return bulk.counts
+
+    def _revert_packed(self, job: PackedHandoffsJob) -> Counts:
+        bulk = BulkReplication(job, self.deliverer, self.absences)
+        if (ring := self.rings.current(job.policy_index)) is not None:
+            is_here = partial(self.here.is_device, device=job.device)
+            known = [each for each in job.partitions if each < ring.partition_count]
+            bulk.push_to_primaries({each: role_of(ring.members(each), is_here).peers for each in known})
+        for partition in job.partitions:
+            bulk.counts.update(self._replicate(_partition_job(job.device, job.policy_index, partition)))
+        return bulk.counts
 
     def _replicate(self, job: PartitionJob) -> Counts:
         counts: Counter[str] = Counter(attempted=1)
@@ -447,13 +514,23 @@ class ObjectReplicator:
             # Hashing removes superseded and reclaimable files, so that they are not offered.
             old = run(job.device, engine.overlooked, job.device, job.policy_index, job.partition)
             self._hashes(job, old.suffixes, relist=True)
-            found = (
-                (suffix, run(job.device, partition.inventory, suffix)) for suffix in run(job.device, partition.suffixes)
-            )
-            for batch in batches(found, CONFIRMED_AT_ONCE):
+            for batch in self._handoff_batches(job, partition):
                 self._revert_batch(job, partition, primaries, batch, counts)
             if not counts[FAILURES]:
                 counts["partitions_removed"] += run(job.device, partition.remove_if_empty)
+
+    def _handoff_batches(self, job: PartitionJob, partition: StoredPartition) -> Iterator[list[ObjectReplica]]:
+        """Lazily yields the packed objects, and then the others."""
+        packed = self.engines[job.policy_index].packed(job.device, job.policy_index)
+        replicas = [] if packed is None else self.threads.run(job.device, packed.inventory, job.partition)
+        for first in range(0, len(replicas), CONFIRMED_AT_ONCE):
+            yield replicas[first : first + CONFIRMED_AT_ONCE]
+        if packed is not None and self.threads.run(job.device, packed.is_all_packed, job.partition):
+            return
+        seen = {replica.hash_hex for replica in replicas}
+        found = self.deliverer.inventories(job.device, partition, self.threads.run(job.device, partition.suffixes))
+        others = ((suffix, [each for each in listed if each.hash_hex not in seen]) for suffix, listed in found)
+        yield from batches(others, CONFIRMED_AT_ONCE)
 
     def _revert_batch(
         self,
@@ -474,14 +551,19 @@ class ObjectReplicator:
             self._note(counts, job, delivery)
             confirmed.append(delivery.confirmed)
         needed = confirmations_needed(len(primaries), self.rules.handoff_delete)
-        for suffix, replicas in removable(batch, confirmed, needed).items():
-            counts["remove"] += self.threads.run(job.device, self._remove, job.device, partition, suffix, replicas)
+        if by_suffix := removable(batch, confirmed, needed):
+            counts["remove"] += self.threads.run(job.device, self._remove, job, partition, by_suffix)
 
-    def _remove(self, device: str, partition: StoredPartition, suffix: str, replicas: list[ObjectReplica]) -> int:
+    def _remove(
+        self, job: PartitionJob, partition: StoredPartition, by_suffix: Mapping[str, list[ObjectReplica]]
+    ) -> int:
         """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
         the next pass."""
-        since_ns = unsafe_since(self.fs, DriveDirectories(self.devices.path(device)), boot_id())
-        return partition.remove_confirmed(suffix, replicas, since_ns)
+        since_ns = partial(unsafe_since, self.fs, DriveDirectories(self.devices.path(job.device)), boot_id())
+        packed = self.engines[job.policy_index].packed(job.device, job.policy_index)
+        if packed is not None:
+            return packed.remove_confirmed(job.partition, list(chain(*by_suffix.values())), since_ns())
+        return sum(partition.remove_confirmed(suffix, replicas, since_ns()) for suffix, replicas in by_suffix.items())
 
     def _remote_hashes(self, node: ReplicaLocation, job: PartitionJob) -> RemoteHashes | NodeFailure:
         absent = self.absences.of(node)
@@ -510,7 +592,7 @@ class ObjectReplicator:
         if delivery.failure is not None:
             self._fail(counts, job, delivery.failure.reason)
 
-    def _fail(self, counts: Counter[str], job: PartitionJob, reason: str) -> None:
+    def _fail(self, counts: Counter[str], job: PassJob, reason: str) -> None:
         counts[FAILURES] += 1
         _log.warning("job=%s: %s", job.key, reason)
 
@@ -551,12 +633,16 @@ def _partition_job(device: str, policy_index: int, partition: int, overlooked: t
 def _digest_jobs(
     device: str, policy_index: int, partitions: Sequence[int]
 ) -> Iterator[DigestExchangeJob | PartitionJob]:
-    for first in range(0, len(partitions), PARTITIONS_MAX):
-        some = tuple(partitions[first : first + PARTITIONS_MAX])
+    for some in _groups(partitions, PARTITIONS_MAX):
         if len(some) == 1:
             yield _partition_job(device, policy_index, some[0])
         else:
             yield DigestExchangeJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
+
+
+def _groups(partitions: Sequence[int], size: int) -> Iterator[tuple[int, ...]]:
+    for first in range(0, len(partitions), size):
+        yield tuple(partitions[first : first + size])
 
 
 def _place(device: str, policy_index: int) -> str:

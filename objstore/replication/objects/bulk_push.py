@@ -1,0 +1,125 @@
+"""The push of packed objects to a peer, many partitions per session (record_sender.py).
+
+All packed objects of a partition are offered, without comparing suffix hashes first. Nearly every suffix has a single
+object, so an offer costs about as much as a suffix hash would.
+
+A peer that requests a very recent write is probably about to receive it from the proxy. Such a write is offered again
+after a pause, and is sent only if the peer still lacks it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from objstore.peers.failure import NodeFailure
+from objstore.replication.objects.drive_source import DriveSource
+from objstore.replication.objects.plan import BATCH_OBJECTS
+from objstore.replication.objects.record_sender import Offers, RecordSession
+from objstore.replication.objects.ssync_sender import SsyncSender
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.clock import Clock
+from objstore.storage.packing import PackedObjects
+from objstore.storage.replicas import ObjectReplica
+
+SETTLE_S = 1.0
+"""The time within which a proxy's write normally reaches all its replicas."""
+
+
+@dataclass(slots=True)
+class BulkResult:
+    """The result of a push.
+
+    complete: The partitions for which the peer now has everything that this drive had when the push began.
+    """
+
+    complete: set[int] = field(default_factory=set)
+    counts: Counter[str] = field(default_factory=Counter)
+    failure: NodeFailure | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class BulkPush:
+    """Pushes from one drive to one peer. Its methods raise DeviceUnavailable or OSError for the local drive.
+
+    source: The source of any partition of the drive.
+    sleep: A green sleep function.
+    """
+
+    sender: SsyncSender
+    node: ReplicaLocation
+    source: DriveSource
+    packed: PackedObjects
+    clock: Clock
+    sleep: Callable[[float], object]
+
+    def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> BulkResult:
+        """Pushes the packed objects of these partitions that the peer lacks.
+
+        It may push nothing to a peer that does not support records.
+
+        is_overdue: Returns whether no further session may begin.
+        """
+        result = BulkResult()
+        for offers, complete in self._sessions(partitions):
+            if offers and not self._offer(offers, result):
+                break
+            result.complete.update(complete)
+            if is_overdue():
+                break
+        return result
+
+    def objects(self, replicas: Sequence[ObjectReplica]) -> BulkResult:
+        """Pushes those of these objects, which are in the source's partition, that any kind of peer lacks."""
+        result = BulkResult()
+        self._offer({self.source.subject.partition: replicas}, result)
+        return result
+
+    def _offer(self, offers: Offers, result: BulkResult) -> bool:
+        """Returns whether the peer now has all the objects."""
+        began_s = self.clock.monotonic()
+        held = self._run_session(offers, self._is_in_flight, result)
+        if held:
+            self.sleep(max(0.0, began_s + SETTLE_S - self.clock.monotonic()))
+            held = self._run_session(held, lambda replica: False, result)
+        return held is not None
+
+    def _is_in_flight(self, replica: ObjectReplica) -> bool:
+        return abs(self.clock.now().seconds - (replica.times.meta or replica.times.data).seconds) < SETTLE_S
+
+    def _run_session(
+        self, offers: Offers, holds_back: Callable[[ObjectReplica], bool], result: BulkResult
+    ) -> Offers | None:
+        """Returns the requested objects that were held back, or None if the session failed or was not supported."""
+        session = RecordSession(self.source, self.packed, offers, holds_back)
+        outcome = session.run(self.sender, self.node)
+        if outcome is None:
+            return None
+        result.counts.update(ssync=1, objects=outcome.sent, bytes=outcome.sent_bytes)
+        result.failure = outcome.failure
+        return session.held if outcome.failure is None else None
+
+    def _sessions(self, partitions: Sequence[int]) -> Iterator[tuple[Offers, list[int]]]:
+        """Lazily yields the offers of each session, with the partitions that it completes."""
+        offers: dict[str, Sequence[ObjectReplica]] = {}
+        complete: list[int] = []
+        room = BATCH_OBJECTS
+        for partition in partitions:
+            replicas, is_all_packed = self.source.threads.read(self.source.device, self._inventory, str(partition))
+            while len(replicas) > room:
+                if room:
+                    offers[str(partition)], replicas = replicas[:room], replicas[room:]
+                yield offers, complete
+                offers, complete, room = {}, [], BATCH_OBJECTS
+            if replicas:
+                offers[str(partition)] = replicas
+                room -= len(replicas)
+            if is_all_packed:
+                complete.append(partition)
+        yield offers, complete
+
+    def _inventory(self, partition: str) -> tuple[list[ObjectReplica], bool]:
+        # An object may change its form during the inventory, so the files are looked for both before and after it.
+        was_all_packed = self.packed.is_all_packed(partition)
+        return self.packed.inventory(partition), was_all_packed and self.packed.is_all_packed(partition)

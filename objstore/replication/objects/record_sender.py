@@ -1,0 +1,191 @@
+"""The sending side of an SSYNC session with records (wire/replication/records.py), for the packed objects of many
+partitions.
+
+The requested objects are read in the order of their positions on the drive, a frame at a time. The next frame is read
+while the peer stores the previous one. As in any session (ssync_sender.py), a corrupt body is never sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from objstore.core.errors import DeviceUnavailable
+from objstore.http.client.api import PeerError
+from objstore.peers.duplex import DuplexRequest, open_duplex
+from objstore.peers.failure import NodeFailure
+from objstore.replication.objects.drive_source import DriveSource
+from objstore.replication.objects.ssync_sender import (
+    CorruptBody,
+    SsyncPartition,
+    SsyncResult,
+    SsyncSender,
+    end_updates,
+    exchange_offers,
+    send_object,
+)
+from objstore.ring.model import ReplicaLocation
+from objstore.storage.engine import TIMESTAMP
+from objstore.storage.packing import PackedObjects
+from objstore.storage.replicas import ObjectReplica, OpenReplica
+from objstore.wire.replication import records, ssync
+from objstore.wire.replication.records import Record
+from objstore.wire.replication.ssync import BadLine, Offer, WantedParts
+from objstore.wire.request import of_policy
+
+FRAME_RECORDS = 256
+FRAME_BYTES = 1 << 20
+"""A frame ends at either limit. The peer commits it as one batch, for which its clients' writes may have to wait."""
+
+Offers = Mapping[str, Sequence[ObjectReplica]]
+"""The objects to offer, by partition."""
+
+
+@dataclass(slots=True)
+class _Frame:
+    """The result of one read.
+
+    count: The number of objects that were visited.
+    sent: The number of objects in `content`.
+    others: The partition and hash of each object that must go through send_object(), which also quarantines a
+    damaged one.
+    """
+
+    content: bytes
+    count: int
+    sent: int
+    others: list[tuple[str, str]]
+
+
+@dataclass(slots=True)
+class RecordSession:
+    """One session, which offers objects to a peer and sends those that it requests.
+
+    source: The source of any of the partitions.
+    holds_back: Selects requested objects that are not sent. They are collected in `held`.
+    """
+
+    source: DriveSource
+    packed: PackedObjects
+    offers: Offers
+    holds_back: Callable[[ObjectReplica], bool]
+    held: dict[str, list[ObjectReplica]] = field(default_factory=dict)
+
+    def run(self, sender: SsyncSender, node: ReplicaLocation) -> SsyncResult | None:
+        """Returns the result, whose `in_sync` is empty. Errors of the peer are returned, never raised.
+
+        A peer that does not support records gets an ordinary session. If the offers span several partitions, it gets
+        nothing, and the result is None.
+        """
+        headers, path = [of_policy(self.source.subject.policy_index), records.REQUESTED], f"/{next(iter(self.offers))}"
+        try:
+            session = open_duplex(sender.caller, node, ssync.METHOD, path, headers, sender.timeout_s)
+        except PeerError as error:
+            return SsyncResult(failure=NodeFailure.of_error(node, error))
+        if isinstance(session, NodeFailure):
+            return SsyncResult(failure=session)
+        has_records = records.HEADER in session.headers
+        is_possible = has_records or len(self.offers) == 1
+        try:
+            wanted, pairs = self._exchange(session, self.offers if is_possible else {}, has_records)
+            session.send(ssync.encode(ssync.UPDATES_START))
+            sent = self._send(session, wanted, pairs, has_records)
+            end_updates(session)
+        except BadLine as error:
+            return SsyncResult(failure=NodeFailure.of_lie(node, str(error)))
+        except (PeerError, OSError, DeviceUnavailable, CorruptBody, ssync.LineBreak) as error:
+            return SsyncResult(sent_bytes=session.sent, failure=NodeFailure.of_error(node, error))
+        finally:
+            session.close()
+        return SsyncResult(sent=sent, sent_bytes=session.sent) if is_possible else None
+
+    def _exchange(
+        self, session: DuplexRequest, offers: Offers, has_records: bool
+    ) -> tuple[Mapping[str, WantedParts], list[tuple[str, str]]]:
+        """Returns the peer's requests by hash, and the partition and hash of each object to send."""
+        lines = []
+        for partition, replicas in offers.items():
+            if has_records:
+                lines.append(records.PARTITION + partition)
+            lines += [Offer(replica.hash_hex, *replica.times).line() for replica in replicas]
+        offered = {each.hash_hex: (partition, each) for partition, replicas in offers.items() for each in replicas}
+        wanted, pairs = exchange_offers(session, lines, offered), []
+        for hash_hex in wanted:
+            partition, replica = offered[hash_hex]
+            if self.holds_back(replica):
+                self.held.setdefault(partition, []).append(replica)
+            else:
+                pairs.append((partition, hash_hex))
+        return wanted, pairs
+
+    def _send(
+        self, session: DuplexRequest, wanted: Mapping[str, WantedParts], pairs: list[tuple[str, str]], has_records: bool
+    ) -> int:
+        """Returns the number of objects sent."""
+        source = self.source
+        ordered = source.threads.read(source.device, self.packed.in_storage_order, pairs) if pairs else []
+        others = sorted(set(pairs) - set(ordered))  # A large object has replaced these since they were offered.
+        if not has_records:
+            ordered, others = [], ordered + others
+        sent = done = 0
+        while done < len(ordered):
+            some = ordered[done : done + FRAME_RECORDS]
+            frame = source.threads.read(source.device, _read_frame, self.packed, some, wanted)
+            _send_frame(session, frame.content, source)
+            done, sent = done + frame.count, sent + frame.sent
+            others += frame.others
+        for partition, hash_hex in others:
+            if has_records:
+                session.send(ssync.encode(records.PARTITION + partition))
+            subject = SsyncPartition(source.subject.policy_index, partition)
+            sent += send_object(session, wanted[hash_hex], replace(source, subject=subject))
+        return sent
+
+
+def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:
+    if content:
+        session.send(ssync.encode(f"{records.RECORDS}{len(content)}"))
+    rest = memoryview(content)
+    while rest:
+        count = len(rest) if source.throttle is None else source.throttle.take(len(rest))
+        session.send(rest[:count])
+        session.flush()
+        rest = rest[count:]
+
+
+def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wanted: Mapping[str, WantedParts]) -> _Frame:
+    """Reads the leading objects until a frame is full. Runs in a thread of the drive."""
+    frame, pieces, size_bytes = _Frame(b"", 0, 0, []), [], 0
+    for (partition, hash_hex), opened in zip(objects, packed.read(objects), strict=True):
+        frame.count += 1
+        encoded = None if opened is None else _encoded(opened, int(partition), wanted[hash_hex])
+        if encoded is None or size_bytes + len(encoded) > records.FRAME_BYTES_MAX:
+            frame.others.append((partition, hash_hex))
+            continue
+        pieces.append(encoded)
+        frame.sent += bool(encoded)
+        size_bytes += len(encoded)
+        if size_bytes >= FRAME_BYTES:
+            break
+    frame.content = b"".join(pieces)
+    return frame
+
+
+def _encoded(opened: OpenReplica, partition: int, wanted: WantedParts) -> bytes | None:
+    """Returns an object's records, or None if it exceeds their format."""
+    found = _records(opened, partition, wanted)
+    encoded = [piece for record in found if (piece := record.encode()) is not None]
+    return b"".join(encoded) if len(encoded) == len(found) else None
+
+
+def _records(opened: OpenReplica, partition: int, wanted: WantedParts) -> list[Record]:
+    times = opened.times
+    if opened.data is None or opened.body is None:
+        return [Record(partition, "DELETE", opened.name, {TIMESTAMP: times.data.internal})]
+    found = []
+    if wanted.data:
+        body = opened.body.pread(opened.size, 0)
+        found.append(Record(partition, "PUT", opened.name, {**opened.data, TIMESTAMP: times.data.internal}, body))
+    if wanted.meta and opened.meta is not None and times.meta is not None:
+        found.append(Record(partition, "POST", opened.name, {**opened.meta, TIMESTAMP: times.meta.internal}))
+    return found
