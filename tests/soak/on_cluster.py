@@ -33,6 +33,7 @@ def soak_on_loopback(
     engine: str = "packed",
 ) -> Outcome:
     cluster = Cluster(directory / "c", part_power=4, proxy_workers=2, consistency="available", engine=engine).init()
+    cluster.separate_servers()
     configure(cluster.configure)
     with cluster:
         target = _Target(cluster)
