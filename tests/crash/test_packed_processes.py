@@ -15,7 +15,17 @@ import pytest
 from objstore.runtime.clock import SystemClock
 from objstore.storage.packed import compaction
 from tests.support.objects import make_packed_engine
-from tests.support.packed import NOW, body_of, is_stale, maintain, remove_index, shrink_limits, store, volumes
+from tests.support.packed import (
+    NOW,
+    body_of,
+    is_stale,
+    log_directory,
+    maintain,
+    remove_index,
+    shrink_limits,
+    store,
+    volumes,
+)
 
 NAMES, KILLS, WRITES_BETWEEN_KILLS = 6, 15, 100
 ROLES = ("even writer", "odd writer", "reader", "compactor")
@@ -61,6 +71,8 @@ def test_no_acknowledged_write_is_lost_or_missed(tmp_path):
         return subprocess.Popen([sys.executable, "-m", __name__, tmp_path, role], cwd=Path(__file__).parents[2])
 
     (tmp_path / "acknowledged").write_bytes(bytes(_VERSION.size * NAMES))
+    store(make_packed_engine(tmp_path), "first", b"")
+    indexes = list(log_directory(tmp_path).glob("index-*.db"))
     versions, processes = Acknowledged(tmp_path).versions, {role: start(role) for role in ROLES}
     try:
         for _ in range(KILLS):
@@ -77,6 +89,7 @@ def test_no_acknowledged_write_is_lost_or_missed(tmp_path):
             process.kill()
             process.wait()
     assert not volumes(tmp_path)[0].name.startswith("00000001"), "nothing was compacted"
+    assert list(log_directory(tmp_path).glob("index-*.db")) == indexes, "the index was rebuilt"
     remove_index(tmp_path)
     maintain(engine := make_packed_engine(tmp_path))
     assert all(version_in(engine, name) - versions[name] in (0, 1) for name in range(NAMES))

@@ -22,7 +22,7 @@ from objstore.ring.formats.ring_file import load
 from objstore.runtime.clock import SystemClock
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.memory.drive import memory_drive
-from objstore.storage.packed import compaction, log, recovery, tail
+from objstore.storage.packed import compaction, index, log, recovery, tail
 from objstore.storage.packed.index import Index
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of
@@ -89,7 +89,7 @@ class PackedStore(FileStore):
 
     def install(self) -> None:
         """Makes the few objects of a run enough for merges, new volumes, compactions and rebuilds of several steps."""
-        tail.RECORDS_MAX, log.VOLUME_BYTES_MIN = 4, 1500
+        tail.RECORDS_MAX, index._ROWS_AT_ONCE, log.VOLUME_BYTES_MIN = 4, 2, 1500
         compaction.ACTIVE_DEAD_BYTES_MIN, compaction.STEP_RECORDS, recovery.STEP_RECORDS = 500, 3, 12
         SimFs.write_at, SimFs.punch_hole = with_effect("write_at", "overwrite"), with_effect("punch_hole", "overwrite")
         Index.merge = self._traced(Index.merge, "merges its tail")
@@ -172,8 +172,8 @@ class MemoryStore:
     diskfile_module = "egg:objstore#testing.memory"
 
     def replicas(self, drive: Path, policy_index: int) -> Iterator[StoredReplica]:
-        for (index, partition), contents in sorted(memory_drive(str(drive)).partitions.items()):
-            if index == policy_index:
+        for (policy, partition), contents in sorted(memory_drive(str(drive)).partitions.items()):
+            if policy == policy_index:
                 for hash_hex, found in sorted(contents.objects.items()):
                     yield StoredReplica(partition, hash_hex, list(found.files))
 

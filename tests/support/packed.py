@@ -10,7 +10,7 @@ import pytest
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Engine
-from objstore.storage.packed import compaction, log, recovery, tail
+from objstore.storage.packed import compaction, index, log, recovery, tail
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from tests.support.objects import make_address, ts
 
@@ -21,6 +21,7 @@ LARGE = b"L" * (BODY_BYTES_MAX + 1)
 def shrink_limits(patch: pytest.MonkeyPatch, volume_bytes: int = 2000) -> None:
     """Makes a few small objects enough for merges, new volumes, and compactions and rebuilds of several steps."""
     patch.setattr(tail, "RECORDS_MAX", 7)
+    patch.setattr(index, "_ROWS_AT_ONCE", 3)
     patch.setattr(log, "VOLUME_BYTES_MIN", volume_bytes)
     patch.setattr(compaction, "ACTIVE_DEAD_BYTES_MIN", 500)
     patch.setattr(compaction, "STEP_RECORDS", 4)

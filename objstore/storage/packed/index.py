@@ -134,8 +134,8 @@ class Index:
         return self._checked(self._all(query, (first, last, limit)))
 
     def rows_of(self, keys: Sequence[bytes]) -> dict[bytes, bytes]:
-        """Returns the rows of those keys that have one."""
-        return self._checked(self._among("SELECT key, row, crc FROM objects WHERE key IN ({})", keys))
+        """Returns the rows of those keys that have one. A key may be repeated."""
+        return self._checked(self._among("SELECT key, row, crc FROM objects WHERE key IN ({})", sorted(set(keys))))
 
     def sums(self, first: bytes, last: bytes, without: Sequence[bytes]) -> tuple[int, int]:
         """Returns the number of rows in a range of keys, and the sum of their fingerprints, omitting some keys."""

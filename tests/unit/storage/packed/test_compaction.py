@@ -2,10 +2,12 @@
 
 import errno
 import os
+import random
 
 import pytest
 
 from objstore.core.errors import InsufficientStorage
+from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.compaction import MERGE_AFTER_S
 from objstore.storage.packed.index import Index
@@ -138,3 +140,46 @@ def test_a_removal_that_another_process_merges_during_a_step_is_still_erased(eng
     assert b"confidential" not in stored_bytes(tmp_path)
     remove_index(tmp_path)
     assert body_of(start(), "o") is None
+
+
+def epoch_of(engine):
+    return engine.drive("sda", 0).log.view().head.epoch
+
+
+def test_many_overwrites_of_one_object_are_not_taken_for_damage(engine, tmp_path, clock):
+    with engine.batch("sda", 0) as batch:
+        for version in range(600):
+            batch.store(address("hot"), body := b"%04d" % version * 500, crc32c(body), ts(NOW + version), {})
+    epoch = epoch_of(engine)
+    clock.advance(MERGE_AFTER_S)
+    maintain(engine)
+    assert (body_of(engine, "hot"), epoch_of(engine)) == (b"0599" * 500, epoch)
+    assert len(stored_bytes(tmp_path)) < 5000
+
+
+@pytest.mark.long
+def test_a_long_history_with_the_real_limits_needs_no_rebuild(start, tmp_path, clock):
+    chance, engines, expected = random.Random(1), (start(), start()), {}
+    store(engines[0], "first", b"")
+    epoch = epoch_of(engines[0])
+    for step in range(300):
+        clock.advance(1)
+        with chance.choice(engines).batch("sda", 0) as batch:
+            for name in {int(chance.paretovariate(0.1)) % 20_000 for _ in range(200)}:
+                body, now, kind = chance.randbytes(chance.randrange(8000)), clock.now(), chance.random()
+                if kind < 0.2:
+                    batch.delete(address(name), now)
+                    expected[name] = None
+                elif kind < 0.3 and expected.get(name) is not None:
+                    batch.post(address(name), now, {"x-object-meta-step": str(step)}, None)
+                else:
+                    batch.store(address(name), body, crc32c(body), now, {})
+                    expected[name] = body
+        chance.choice(engines).maintain("sda", 0)
+    clock.advance(MERGE_AFTER_S)
+    maintain(engines[0])
+    assert epoch_of(engines[1]) == epoch and not volumes(tmp_path)[0].name.startswith("00000001")
+    assert all(body_of(engines[1], name) == body for name, body in expected.items())
+    remove_index(tmp_path)
+    maintain(rebuilt := start())
+    assert all(body_of(rebuilt, name) == body for name, body in expected.items())
