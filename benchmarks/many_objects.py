@@ -35,7 +35,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TextIO
+from typing import Any, TextIO
 
 from benchmarks import load
 from benchmarks.cpu import by_role, cpu_s
@@ -123,8 +123,9 @@ class Bench:
 
     def writes(self) -> bool:
         # The servers' share can only be told from that of the PUTs in a pass that runs after the stream has ended.
-        with self._running("--no-daemons"), self._replicators() as pids:
+        with self._running("--no-daemons"), self._replicators():
             self._wait_for_passes(1)
+            pids = [each["pid"] for each in self._reports()]
             before_s, sent = sum(map(cpu_s, pids)), self._objects_sent()
             passes = sum(self._passes())
             outcome = self._write(self.seconds)
@@ -171,18 +172,16 @@ class Bench:
             self.cluster.stop()
 
     @contextmanager
-    def _replicators(self) -> Iterator[list[int]]:
-        """Runs each node's object replicator in a process of its own, and yields their process IDs."""
+    def _replicators(self) -> Iterator[None]:
+        """Runs each node's object replicator in a process of its own."""
         with ExitStack() as stack:
-            pids = []
             for node in self.cluster.nodes:
                 log = stack.enter_context((self.cluster.directory.log / f"replicator-{node}.log").open("ab"))
                 conf = self.cluster.directory.server_conf(node, "object")
                 command = [sys.executable, "-m", "objstore.cli.services", "object-replicator", str(conf)]
                 process = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
                 stack.callback(process.send_signal, signal.SIGTERM)
-                pids.append(process.pid)
-            yield pids
+            yield
 
     def _write(self, seconds: float, body: bytes | None = None) -> load.Outcome:
         self._streams += 1
@@ -196,11 +195,13 @@ class Bench:
         path = f"/v1/{ACCOUNT}/{container_name(0)}/{name}"
         until(lambda: self.cluster.request(method, path, body=body).status == status, f"{method} {name} succeeds")
 
+    def _reports(self) -> list[dict[str, Any]]:
+        files = [recon.recon_file(self.cluster.directory.cache(node), recon.DAEMONS) for node in self.cluster.nodes]
+        return [recon.read(file).get("object-replicator", {}) for file in files]
+
     def _passes(self) -> list[int]:
         """Returns the number of passes that each node's object replicator has completed in its present process."""
-        files = [recon.recon_file(self.cluster.directory.cache(node), recon.DAEMONS) for node in self.cluster.nodes]
-        entries = [recon.read(file).get("object-replicator", {}) for file in files]
-        return [each["passes"] if os.path.exists(f"/proc/{each.get('pid')}") else 0 for each in entries]
+        return [each["passes"] if os.path.exists(f"/proc/{each.get('pid')}") else 0 for each in self._reports()]
 
     def _wait_for_passes(self, count: int) -> None:
         before = self._passes()

@@ -533,7 +533,10 @@ class ObjectReplicator:
             for batch in self._handoff_batches(job, partition):
                 self._revert_batch(job, partition, primaries, batch, counts)
             if not counts[FAILURES]:
-                counts["partitions_removed"] += run(job.device, partition.remove_if_empty)
+                is_removed = run(job.device, partition.remove_if_empty)
+                # A partition that had only packed objects has no directory to remove.
+                is_removed = is_removed or (counts["remove"] > 0 and not run(job.device, partition.suffixes))
+                counts["partitions_removed"] += is_removed
 
     def _handoff_batches(self, job: PartitionJob, partition: StoredPartition) -> Iterator[list[ObjectReplica]]:
         """Lazily yields the packed objects, and then the others."""

@@ -221,10 +221,11 @@ def test_a_handoff_sends_in_bulk_and_removes_with_one_sync_for_each_partition(co
     for name in names:
         copies.put(0, name)
     commits.clear()
-    assert clean_pass(copies.replicator(0))["remove"] == len(names)
+    counts, partitions = clean_pass(copies.replicator(0)), {copies.partition(name) for name in names}
+    assert (counts["remove"], counts["partitions_removed"]) == (len(names), len(partitions))
     assert all(copies.read(node, name) for name in names for node in copies.primaries(name))
     assert not copies.engine(0).partitions("sd0", 0)
-    assert len(commits) == 3 + len({copies.partition(name) for name in names})
+    assert len(commits) == 3 + len(partitions)
 
 
 def test_a_handoff_keeps_its_objects_until_every_primary_has_them(nodes, copies):
