@@ -12,7 +12,7 @@ from typing import Protocol
 
 from objstore.runtime.checksum import crc32c
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
-from objstore.wire.replication.records import Record
+from objstore.wire.replication.records import ReplicatedRecord
 
 DIGEST_BYTES = 16
 
@@ -43,7 +43,7 @@ class PackedObjects(Protocol):
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         """Sorts pairs of a partition and a hash by their position on the drive, and omits those that are not packed."""
 
-    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[Record] | None]:
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[ReplicatedRecord] | None]:
         """Lazily reads and verifies the objects that pairs of a partition and a hash name, and yields their records.
 
         It yields None for an object that has changed, is damaged or has files. StoredPartition.open_replica() deals
@@ -77,13 +77,13 @@ def packing(packed: PackedObjects | None) -> PackedObjects | None:
     return packed if packed is not None and packed.is_packing else None
 
 
-def records_of(opened: OpenReplica, partition: int) -> list[Record]:
+def records_of(opened: OpenReplica, partition: int) -> list[ReplicatedRecord]:
     """Returns the records of an object whose body is small and has been verified."""
     times = opened.times
     if opened.data is None or opened.body is None:
-        return [Record(partition, "DELETE", times.data.internal, opened.name, {})]
+        return [ReplicatedRecord(partition, "DELETE", times.data.internal, opened.name, {})]
     body = opened.body.pread(opened.size, 0)
-    found = [Record(partition, "PUT", times.data.internal, opened.name, opened.data, body, crc32c(body))]
+    found = [ReplicatedRecord(partition, "PUT", times.data.internal, opened.name, opened.data, body, crc32c(body))]
     if opened.meta is not None and times.meta is not None:
-        found.append(Record(partition, "POST", times.meta.internal, opened.name, opened.meta))
+        found.append(ReplicatedRecord(partition, "POST", times.meta.internal, opened.name, opened.meta))
     return found

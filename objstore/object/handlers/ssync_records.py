@@ -29,7 +29,7 @@ from objstore.storage.engine import (
     StoredObject,
 )
 from objstore.storage.packing import packing
-from objstore.wire.replication.records import Record, parse_frame
+from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
 IN_FLIGHT_S = 300.0
 """The age up to which a proxy may still be sending a small write. Older writes get no notes (object/consistency),
@@ -110,7 +110,7 @@ class RecordReceiver:
                 found.append(f"{record.method} {record.name!r}: {error}")
         return found
 
-    def _verified(self, device: str, policy_index: int, record: Record) -> _Change:
+    def _verified(self, device: str, policy_index: int, record: ReplicatedRecord) -> _Change:
         """Raises BadRequest or InvalidTimestamp."""
         partition, method, written, name, headers, body, crc = record
         address = self.context.address(backend_path(wsgi_of(f"/{device}/{partition}{name}"), 5, 5), policy_index)

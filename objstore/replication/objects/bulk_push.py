@@ -29,7 +29,7 @@ BUSY_ATTEMPTS = 5
 
 
 @dataclass(slots=True)
-class BulkResult:
+class PushResult:
     """The result of a push.
 
     complete: The partitions for which the peer now has everything that this drive had when the push began.
@@ -60,14 +60,14 @@ class BulkPush:
     clock: Clock
     sleep: Callable[[float], object]
 
-    def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> BulkResult:
+    def partitions(self, partitions: Sequence[int], is_overdue: Callable[[], bool] = bool) -> PushResult:
         """Pushes the packed objects of these partitions that the peer lacks.
 
         It may push nothing to a peer that does not support records.
 
         is_overdue: Returns whether no further session may begin.
         """
-        result = BulkResult()
+        result = PushResult()
         for offers, complete in self._sessions(partitions):
             if offers and not self._offer(offers, result):
                 break
@@ -76,13 +76,13 @@ class BulkPush:
                 break
         return result
 
-    def objects(self, replicas: Sequence[ObjectReplica]) -> BulkResult:
+    def objects(self, replicas: Sequence[ObjectReplica]) -> PushResult:
         """Pushes those of these objects, which are in the source's partition, that any kind of peer lacks."""
-        result = BulkResult()
+        result = PushResult()
         self._offer({self.source.subject.partition: replicas}, result)
         return result
 
-    def _offer(self, offers: Offers, result: BulkResult) -> bool:
+    def _offer(self, offers: Offers, result: PushResult) -> bool:
         """Returns whether the peer now has all the objects."""
         began_s = self.clock.monotonic()
         held = self._run_session(offers, self._is_in_flight, result)
@@ -95,7 +95,7 @@ class BulkPush:
         return abs(self.clock.now().seconds - (replica.times.meta or replica.times.data).seconds) < SETTLE_S
 
     def _run_session(
-        self, offers: Offers, holds_back: Callable[[ObjectReplica], bool], result: BulkResult
+        self, offers: Offers, holds_back: Callable[[ObjectReplica], bool], result: PushResult
     ) -> Offers | None:
         """Returns the requested objects that were held back, or None if the session failed or was not supported."""
         session = RecordSession(self.source, self.packed, offers, holds_back)

@@ -31,7 +31,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica
 from objstore.wire.replication import records, ssync
-from objstore.wire.replication.records import Record
+from objstore.wire.replication.records import ReplicatedRecord
 from objstore.wire.replication.ssync import BadLine, Offer, WantedParts
 from objstore.wire.request import of_policy
 
@@ -212,7 +212,7 @@ def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wante
     return frame
 
 
-def _encoded(found: Sequence[Record], wanted: WantedParts) -> bytes | None:
+def _encoded(found: Sequence[ReplicatedRecord], wanted: WantedParts) -> bytes | None:
     """Returns the wanted records of an object, or None if one exceeds their format."""
     encoded = b""
     for record in found:

@@ -12,7 +12,7 @@ from objstore.storage.engine import CRC_HEADER
 from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, ScrubResult
-from objstore.wire.replication.records import Record
+from objstore.wire.replication.records import ReplicatedRecord
 
 _PACKED_BYTES_MAX = 1 << 16
 
@@ -42,7 +42,7 @@ class MemoryPacking:
     def in_storage_order(self, objects: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         return sorted(each for each in objects if self._is_packed(*each))
 
-    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[Record] | None]:
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[ReplicatedRecord] | None]:
         for partition, hash_hex in objects:
             opened = None
             with suppress(DamagedObject):

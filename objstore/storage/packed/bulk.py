@@ -22,7 +22,7 @@ from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, times_of
 from objstore.storage.resolve import DATA, resolve
-from objstore.wire.replication.records import Record
+from objstore.wire.replication.records import ReplicatedRecord
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
 _ROWS_PER_LOOK = 4
@@ -73,7 +73,7 @@ class BulkAccess:
         rows = {} if view is None else view.rows_of(list(by_key))
         return [by_key[key] for _, key in sorted((ENTRY.unpack_from(row)[0], key) for key, row in rows.items() if row)]
 
-    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[Record] | None]:
+    def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[ReplicatedRecord] | None]:
         drive, keys = self.drive, [bytes.fromhex(hash_hex) for _, hash_hex in objects]
         file_suffixes = {partition: self._file_suffixes(partition) for partition in {each[0] for each in objects}}
         view = drive.log.view()
@@ -120,12 +120,16 @@ class BulkAccess:
     def scan_files(self, partition: str) -> tuple[list[str], list[OSError]]:
         return self.drive.files.partition(self.drive.device, self.drive.policy_index, partition).scan()
 
-    def _records(self, view: LogView, partition: int, key: bytes, row: bytes) -> list[Record] | None:
+    def _records(self, view: LogView, partition: int, key: bytes, row: bytes) -> list[ReplicatedRecord] | None:
         position, size, _, _, name_size = ENTRY.unpack_from(row)
         try:
             if len(row) == ENTRY_BYTES + name_size and row.endswith(b".data"):
                 name = row[ENTRY_BYTES:]
-                return [Record(partition, "PUT", name[: -len(DATA)].decode(), *view.read(key, name, position, size))]
+                return [
+                    ReplicatedRecord(
+                        partition, "PUT", name[: -len(DATA)].decode(), *view.read(key, name, position, size)
+                    )
+                ]
             opened = ObjectParts(self.drive.fs, key, row, view.read, "", ()).open_replica()
         except DamagedObject:
             return None

@@ -68,7 +68,7 @@ _SHORT_METADATA_BYTES = 4096
 """Only the header names of metadata up to this size are cached."""
 
 
-class Record(NamedTuple):
+class ReplicatedRecord(NamedTuple):
     """One transferred change.
 
     timestamp: Its internal form.
@@ -98,7 +98,7 @@ class Record(NamedTuple):
         return b"".join((_HEAD.pack(partition, _METHODS.index(method), crc, len(metadata), len(body)), metadata, body))
 
 
-def parse_frame(frame: bytes) -> Iterator[Record]:
+def parse_frame(frame: bytes) -> Iterator[ReplicatedRecord]:
     """Yields the records of a frame. Raises BadLine."""
     at = 0
     while at < len(frame):
@@ -115,7 +115,7 @@ def parse_frame(frame: bytes) -> Iterator[Record]:
         if not is_bounded or method >= len(_METHODS) or not _is_valid(text, headers):
             raise BadLine(f"invalid record at byte {at} of a frame")
         name = unquote(name) if "%" in name else name
-        yield Record(partition, _METHODS[method], timestamp, name, headers, frame[body_at:end], crc)
+        yield ReplicatedRecord(partition, _METHODS[method], timestamp, name, headers, frame[body_at:end], crc)
         at = end
 
 

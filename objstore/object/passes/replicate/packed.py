@@ -17,7 +17,7 @@ from objstore.daemon.pass_ import FAILURES, PassJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers
 from objstore.peers.failure import NodeFailure
-from objstore.replication.objects.bulk_push import BulkResult
+from objstore.replication.objects.bulk_push import PushResult
 from objstore.replication.objects.digest_exchange import MatchingPartition
 from objstore.replication.objects.packed_digests import Comparison, Summaries, compare, summarise_packed
 from objstore.ring.model import ReplicaLocation
@@ -112,15 +112,15 @@ class BulkReplication:
         self.absences.note(node, response if isinstance(response, NodeFailure) else None)
         return response
 
-    def _push(self, node: ReplicaLocation, partitions: Sequence[int]) -> BulkResult:
+    def _push(self, node: ReplicaLocation, partitions: Sequence[int]) -> PushResult:
         """Only logs errors, because the individual jobs of these partitions meet and count those that persist."""
         if self.absences.of(node) is not None:
-            return BulkResult()
+            return PushResult()
         try:
             pushed = self.transfers.push_packed(node, self.job.device, self.job.policy_index, partitions)
         except (DomainError, OSError) as error:
             _log.warning("job=%s: %s", self.job.key, error)
-            return BulkResult()
+            return PushResult()
         self.counts.update(pushed.counts)
         if pushed.failure is not None:
             self.absences.note(node, pushed.failure)

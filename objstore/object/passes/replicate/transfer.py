@@ -20,7 +20,7 @@ from functools import partial
 from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.object_replication import ReplicateCalls
-from objstore.replication.objects.bulk_push import BulkPush, BulkResult
+from objstore.replication.objects.bulk_push import BulkPush, PushResult
 from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
 from objstore.replication.objects.rsync import RsyncPush
@@ -134,11 +134,11 @@ class ObjectTransfers:
 
     def push_packed(
         self, node: ReplicaLocation, device: str, policy_index: int, partitions: Sequence[int]
-    ) -> BulkResult:
+    ) -> PushResult:
         """Pushes the packed objects of these partitions that the peer lacks. Raises the same errors as bring()."""
         subject = SsyncPartition(policy_index, str(partitions[0]))
         packed = self._packed(device, subject)
-        return BulkResult() if packed is None else self._bulk(node, device, subject, packed).partitions(partitions)
+        return PushResult() if packed is None else self._bulk(node, device, subject, packed).partitions(partitions)
 
     def inventories(
         self, device: str, partition: StoredPartition, suffixes: Sequence[str]
