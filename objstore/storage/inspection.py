@@ -8,13 +8,14 @@ on drives therefore has an inspector that recognizes its own format, and the fun
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Protocol
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.files.inspection import FileInspector
-from objstore.storage.packed.inspection import PackedInspector
+from objstore.storage.packed.inspection import COPY_SUFFIX, PackedInspector
 from objstore.storage.stored_file import PackedRecord, StoredFile
 
 
@@ -33,6 +34,7 @@ class FormatInspector(Protocol):
     def sample_timestamps(self, drive: Path, count: int) -> Iterator[tuple[str, Timestamp]]: ...
 
 
+_LOCATION = re.compile(r"(.*)/objects(?:-([0-9]+))?/[0-9]+/[0-9a-f]{3}/([0-9a-f]{32})")
 _FILES, _PACKED = FileInspector(), PackedInspector()
 _INSPECTORS: tuple[FormatInspector, ...] = (_FILES, _PACKED)
 
@@ -81,8 +83,8 @@ def location(policy_index: int, partition: int, hash_hex: str) -> str:
 
 
 def read_file(path: Path) -> StoredFile:
-    """Describes one file in the file engine's format, given its absolute path. Raises DamagedObject or OSError."""
-    return _FILES.read_file(path)
+    """Describes an object's file or a quarantined record, given its absolute path. Raises DamagedObject or OSError."""
+    return _PACKED.read_copy(path) if path.suffix == COPY_SUFFIX else _FILES.read_file(path)
 
 
 def packed_count(top: Path) -> int:
@@ -93,3 +95,12 @@ def packed_count(top: Path) -> int:
 def packed_records(drive: Path, policy_index: int, hash_hex: str) -> list[PackedRecord]:
     """Returns the live packed records of an object, the oldest first. Raises DamagedObject or OSError."""
     return _PACKED.records(drive, policy_index, hash_hex)
+
+
+def packed_records_at(directory: Path) -> list[PackedRecord]:
+    """Works like packed_records(), given the absolute form of an object's location(), which need not exist.
+
+    The result is empty for any other path.
+    """
+    found = _LOCATION.fullmatch(str(directory))
+    return packed_records(Path(found[1] or "/"), int(found[2] or 0), found[3]) if found else []

@@ -1,8 +1,11 @@
-"""objstore-object-info: shows the metadata of one object file and verifies its body.
+"""objstore-object-info: shows the metadata of a stored object and verifies its body.
 
 The command reads a .data, .meta or .ts file and prints the name, the timestamps, the metadata by kind and the digest of
 the body. If swift.conf and the ring are available, it also checks that the file is in the right place. It does not
 change or quarantine anything.
+
+A packed record is named by the path that it would have as a file. The path of the hash directory names all files and
+records of an object, and need not exist either.
 """
 
 from __future__ import annotations
@@ -10,8 +13,9 @@ from __future__ import annotations
 import argparse
 import hashlib
 import json
+import os
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,14 +26,17 @@ from objstore.core.hashing import partition_of
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
 from objstore.ring.formats.ring_file import RingFileError, load
-from objstore.storage.inspection import read_file
+from objstore.storage.inspection import packed_records_at, read_file
 from objstore.storage.replicas import DamagedObject
-from objstore.storage.stored_file import StoredFile
+from objstore.storage.stored_file import PackedRecord, StoredFile
 
 _EXAMPLE = """\
 example:
   objstore-object-info /srv/node/sdb1/objects/1234/abc/0123…abc/1700000000.00000.data
+  objstore-object-info /srv/node/sdb1/objects/1234/abc/0123…abc      every file and packed record of the object
+  objstore-object-info /srv/node/sdb1/objects/1234/abc/0123…abc --save-body cat.jpg
 
+objstore-get-nodes prints the path of an object. It also names a packed object, which has no directory.
 Exit codes: 0 success; 1 the file is corrupt or misplaced; 78 the file cannot be read.
 """
 DEFAULT_SWIFT_DIR = Path("/etc/swift")
@@ -42,6 +49,7 @@ class ObjectFileInfo:
 
     digest: The MD5 of the body, or "" if the body was not read.
     problems: One sentence per problem. It is empty if all checks passed.
+    record: The packed record, if the write is not a file.
     """
 
     path: Path
@@ -50,11 +58,14 @@ class ObjectFileInfo:
     digest: str
     problems: tuple[str, ...]
     place: Mapping[str, object]
+    record: PackedRecord | None = None
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = tool_parser("objstore-object-info", "Show the metadata of one object file and verify its body.", _EXAMPLE)
-    parser.add_argument("file", type=Path, metavar="FILE", help="a .data, .meta or .ts file in a hash directory")
+    parser = tool_parser("objstore-object-info", "Show the metadata of a stored object and verify its body.", _EXAMPLE)
+    parser.add_argument(
+        "file", type=Path, metavar="FILE", help="an object's hash directory, a file in it, or a quarantined record"
+    )
     parser.add_argument("-n", "--no-check-etag", action="store_true", help="do not read the body")
     parser.add_argument(
         "-d",
@@ -63,6 +74,7 @@ def _parser() -> argparse.ArgumentParser:
         metavar="DIR",
         help=f"directory with the rings and swift.conf (default: {DEFAULT_SWIFT_DIR}, if it exists)",
     )
+    parser.add_argument("--save-body", type=Path, metavar="OUT", help="copy the stored body to this new file")
     parser.add_argument("--json", action="store_true", help="print JSON")
     return parser
 
@@ -70,18 +82,55 @@ def _parser() -> argparse.ArgumentParser:
 def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     path = arguments.file.absolute()
     try:
-        stored = read_file(path)
-        digest = "" if arguments.no_check_etag or stored.body is None else _digest(stored.body())
+        writes = _writes(path)
+        found = [_inspect(each, record, arguments) for each, record in writes.items()]
     except DamagedObject as error:
         raise CommandError(f"{path}: {error.reason}") from None
     except OSError as error:
         raise CommandError(f"{path}: {error.strerror}") from None
+    if arguments.json:
+        terminal.say(json.dumps(_as_json(found[0]) if path in writes else [*map(_as_json, found)], indent=2))
+    else:
+        titled = ([] if path in writes else [each.path.name] for each in found)
+        terminal.say("\n\n".join("\n".join([*title, *_lines(each)]) for title, each in zip(titled, found, strict=True)))
+    if arguments.save_body is not None:
+        _save_body(found, arguments.save_body)
+    problems = [f"{each.path}: {problem}" for each in found for problem in each.problems]
+    for problem in problems:
+        terminal.report_problem(problem)
+    return FAILED if problems else OK
+
+
+def _writes(path: Path) -> dict[Path, PackedRecord | None]:
+    """Returns the files and records that a path names, the oldest first. Raises DamagedObject or OSError."""
+    if os.path.isfile(path):
+        return {path: None}
+    records = {path / record.name: record for record in packed_records_at(path)}
+    if not records and not path.is_dir():
+        return {path: next((each for each in packed_records_at(path.parent) if each.name == path.name), None)}
+    files = [each for each in path.glob("[!.]*") if each.is_file()]
+    if not records and not files:
+        raise DamagedObject("the directory holds no object; expected the hash directory of an object")
+    return {each: records.get(each) for each in sorted({*files, *records})}
+
+
+def _inspect(path: Path, record: PackedRecord | None, arguments: argparse.Namespace) -> ObjectFileInfo:
+    stored = read_file(path) if record is None else record.content
+    digest = "" if arguments.no_check_etag or stored.body is None else _digest(stored.body())
     place, misplaced = _place(stored, arguments.swift_dir)
-    found = ObjectFileInfo(path, stored.size, stored, digest, (*_damage(stored, digest), *misplaced), place)
-    terminal.say(json.dumps(_as_json(found), indent=2) if arguments.json else "\n".join(_lines(found)))
-    for problem in found.problems:
-        terminal.report_problem(f"{path}: {problem}")
-    return FAILED if found.problems else OK
+    return ObjectFileInfo(path, stored.size, stored, digest, (*_damage(stored, digest), *misplaced), place, record)
+
+
+def _save_body(found: Sequence[ObjectFileInfo], target: Path) -> None:
+    """Copies the newest body. An existing file is never overwritten."""
+    body = next((each.metadata.body for each in reversed(found) if each.metadata.body is not None), None)
+    if body is None:
+        raise CommandError("--save-body: this is a POST or a DELETE, which has no body", code=FAILED)
+    try:
+        with open(target, "xb") as file:
+            file.writelines(body())
+    except OSError as error:
+        raise CommandError(f"{target}: {error.strerror}", code=FAILED) from None
 
 
 def _digest(pieces: Iterable[bytes]) -> str:
@@ -157,6 +206,7 @@ def _as_json(found: ObjectFileInfo) -> dict[str, object]:
         "body_md5": found.digest or None,
         "metadata": _grouped_metadata(headers),
         **found.place,
+        **({} if found.record is None else {"volume": str(found.record.volume), "offset": found.record.offset}),
         "problems": list(found.problems),
     }
 
@@ -168,6 +218,8 @@ def _lines(found: ObjectFileInfo) -> list[str]:
     lines += [f"{'  Object':<15}{obj}", f"{'Timestamp':<15}{_time(headers.get('x-timestamp', ''))}"]
     lines += [f"{name.title():<15}{headers[name]}" for name in _OWN[:3] if name in headers]
     lines.append(f"{'Bytes on disk':<15}{found.size}")
+    if found.record is not None:
+        lines.append(f"{'Packed in':<15}{found.record.volume} at offset {found.record.offset}")
     if found.digest:
         lines.append(f"{'MD5 of body':<15}{found.digest}")
     for name, value in found.place.items():

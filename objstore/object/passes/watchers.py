@@ -44,7 +44,8 @@ class SeenObject:
     address: The object's address, including its name.
     headers: Its effective metadata, with lower-case names.
     directory: The directory that holds its files. If the policy's engine has no directory for each object, this is a
-    path that identifies the object and does not exist, as if the object had just been removed.
+    path that identifies the object and does not exist, as if the object had just been removed. objstore-object-info
+    accepts it.
     """
 
     address: ObjectAddress

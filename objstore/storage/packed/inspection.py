@@ -15,13 +15,15 @@ from objstore.storage.drive import PACKED, DriveDirectories
 from objstore.storage.engine import TIMESTAMP, data_headers
 from objstore.storage.packed.head import HEAD
 from objstore.storage.packed.local_reader import ReadOnlyLog
-from objstore.storage.packed.records import ADDED, ONLY, Record, decode
+from objstore.storage.packed.records import ADDED, FIELDS, HEADER, HEADER_BYTES, ONLY, Record, decode, placed
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion, present_volumes, scan
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import resolve
 from objstore.storage.stored_file import PackedRecord, StoredFile
 
+COPY_SUFFIX = ".record"
+_COPY_BYTES_MAX = 16 << 20
 _BLOCK_BYTES = 512
 _SAMPLED_RECORDS_MAX = 1000
 """The number of records of each volume that a sample may look at."""
@@ -63,19 +65,37 @@ class PackedInspector:
         key, found = bytes.fromhex(hash_hex), []
         partition = str(int.from_bytes(key[:4]) >> 32 - view.index.progress().power)
         for name, entry in sorted(entries_of(view.row(key)).items()):
-            path, headers, body, crc = view.read(key, name.encode(), entry.position, entry.size)
-            timestamp, is_data = _timestamp_of(name), resolve([name]).data is not None
-            headers = (
-                data_headers(timestamp, headers, len(body), crc)
-                if is_data
-                else {TIMESTAMP: timestamp.internal, **headers}
-            )
-            stored = StoredFile(
-                path, headers, len(body), [body].__iter__ if is_data else None, hash_hex, partition, policy_index
-            )
+            record = view.read(key, name.encode(), entry.position, entry.size)
+            stored = _described(name, record, hash_hex, partition, policy_index)
             volume = Path(view.directory, view.volumes[entry.position >> OFFSET_BITS].name)
             found.append(PackedRecord(name, volume, entry.position & OFFSET_MASK, stored))
         return found
+
+    def read_copy(self, path: Path) -> StoredFile:
+        """Describes a record that was copied to the quarantine. Its body may be damaged, but not its metadata."""
+        with open(path, "rb") as file:
+            data = file.read(_COPY_BYTES_MAX)
+        if len(data) < HEADER_BYTES:
+            raise DamagedObject("the record is incomplete")
+        salt, _, _, kind, name_size, metadata_size, _, metadata_crc, body_crc, key, ticks = HEADER.unpack_from(data)
+        name, body_at = path.name.removesuffix(COPY_SUFFIX), HEADER_BYTES + name_size + metadata_size
+        if data[HEADER_BYTES : HEADER_BYTES + name_size] != name.encode() or not resolve([name]).names:
+            raise DamagedObject("the header of the record is damaged")
+        # The header's checksum depends on the record's former offset, so the metadata is decoded with a new header.
+        header = placed(
+            salt, 0, FIELDS.pack(kind, name_size, metadata_size, 0, metadata_crc, 0, key, ticks) + name.encode()
+        )
+        record = decode(header + data[len(header) : body_at], 0, key, name.encode())
+        return _described(name, record._replace(body=data[body_at:], body_crc=body_crc), key.hex(), "", None)
+
+
+def _described(name: str, record: Record, hash_hex: str, partition: str, policy_index: int | None) -> StoredFile:
+    path, headers, body, crc = record
+    timestamp = _timestamp_of(name)
+    if resolve([name]).data is None:
+        return StoredFile(path, {TIMESTAMP: timestamp.internal, **headers}, 0, None, hash_hex, partition, policy_index)
+    headers = data_headers(timestamp, headers, len(body), crc)
+    return StoredFile(path, headers, len(body), [body].__iter__, hash_hex, partition, policy_index)
 
 
 @lru_cache(maxsize=256)

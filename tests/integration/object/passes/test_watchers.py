@@ -1,6 +1,7 @@
 """Audit watchers: the plug-in contract, and the dark-data watcher, which acts only on complete evidence."""
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -12,8 +13,9 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import Reply
 from objstore.ring.model import ReplicaLocation
 from objstore.storage.engine import Absent
+from objstore.storage.inspection import packed_records, packed_records_at
 from tests.support.auditing import AT, audit, make_auditor
-from tests.support.objects import SECRETS, make_address, put, ts
+from tests.support.objects import SECRETS, make_address, make_packed_engine, put, ts
 from tests.support.rings import make_device, make_ring
 from tests.support.storage_nodes import StorageNodes
 
@@ -85,6 +87,21 @@ class TestTheContract:
         context = WatcherContext(tmp_path, str(tmp_path), SECRETS, clock)
         with pytest.raises(UnknownWatcher, match="nobody#dark"):
             load_watchers(["nobody#dark"], lambda name: {}, context)
+
+
+@pytest.mark.parametrize("word", [KEEP, QUARANTINE, DELETE])
+def test_a_watcher_sees_and_judges_a_packed_object(tmp_path, clock, word):
+    engine, address, written = make_packed_engine(tmp_path, clock), make_address(partition="0"), clock.seconds - 100
+    put(engine, address, at=written, x_object_meta_a="b")
+    engine.post(address, ts(written + 1), {"x-object-meta-a": "posted"}, None)
+    assert len(packed_records(tmp_path / "sda", 0, address.hash_hex)) == 2
+    watcher = Says(word)
+    audit(make_auditor(tmp_path, clock, watchers=[watcher], engine="packed"))
+    (seen,) = watcher.seen
+    assert (seen.address, seen.size_bytes, seen.headers["x-object-meta-a"]) == (address, 5, "posted")
+    left = {KEEP: [".data", ".meta"], QUARANTINE: [], DELETE: [".ts", ".meta"]}[word]
+    assert [Path(each.name).suffix for each in packed_records_at(Path(seen.directory))] == left
+    assert len(list(tmp_path.glob("sda/quarantined/objects/*/*.record"))) == (2 if word == QUARANTINE else 0)
 
 
 class TestDarkDataVerdict:

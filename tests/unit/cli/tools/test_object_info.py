@@ -9,10 +9,20 @@ from pathlib import Path
 import pytest
 
 from objstore.cli.tools.object_info import main
-from tests.support.objects import MD5_OF_HELLO, directory_of, make_address, make_disk_engine, names_of, put, ts
+from tests.support.objects import (
+    MD5_OF_HELLO,
+    directory_of,
+    make_address,
+    make_disk_engine,
+    make_packed_engine,
+    names_of,
+    put,
+    ts,
+)
 
 RINGS = Path(__file__).parents[3] / "vectors" / "rings"
 ADDRESS = make_address("o o")
+PACKED = make_address("o o", partition="0")
 SWIFT_CONF = "[swift-hash]\nswift_hash_path_prefix = vector-prefix\nswift_hash_path_suffix = vector-suffix\n"
 
 
@@ -107,3 +117,57 @@ def test_what_cannot_be_read_it_names(tmp_path, data):
     os.removexattr(data, "user.swift.metadata")
     code, _, error = run(data)
     assert (code, "no metadata attribute" in error) == (78, True)
+
+
+@pytest.fixture
+def packed(tmp_path):
+    """The engine and the hash directory, which does not exist, of a packed object with a POST."""
+    engine = make_packed_engine(tmp_path)
+    put(engine, PACKED, x_object_meta_colour="blue")
+    engine.post(PACKED, ts(1_700_000_001), {"x-object-meta-colour": "red"}, None)
+    assert not directory_of(tmp_path, PACKED).exists()
+    return engine, directory_of(tmp_path, PACKED)
+
+
+def test_a_hash_directory_names_all_records_of_a_packed_object(packed, tmp_path):
+    code, output, _ = run(packed[1], "--json", "--save-body", tmp_path / "body")
+    data, posted = json.loads(output)
+    assert (code, data["name"], data["body_md5"]) == (0, "/AUTH_v/c/o o", MD5_OF_HELLO)
+    assert [each["metadata"]["user"]["colour"] for each in (data, posted)] == ["blue", "red"]
+    assert b"hello" in Path(data["volume"]).read_bytes()[data["offset"] : posted["offset"]]
+    assert (tmp_path / "body").read_bytes() == b"hello"
+    assert json.loads(run(posted["path"], "--json")[1]) == posted
+    assert "\nPacked in      " in run(packed[1])[1]
+
+
+def test_a_hash_directory_names_files_too(data):
+    assert json.loads(run(data.parent, "--json")[1]) == [json.loads(run(data, "--json")[1])]
+
+
+def test_a_body_is_saved_only_to_a_new_file(packed, tmp_path):
+    engine, directory = packed
+    (tmp_path / "precious").write_text("kept")
+    assert run(directory, "--save-body", tmp_path / "precious")[0] == 1
+    assert (tmp_path / "precious").read_text() == "kept"
+    engine.delete(PACKED, ts(1_700_000_002))
+    code, output, error = run(directory, "--save-body", tmp_path / "new")
+    assert (code, output.split("\n")[0], "has no body" in error) == (1, "1700000002.00000.ts", True)
+
+
+def test_a_damaged_record_is_reported_and_can_be_read_in_the_quarantine(packed, tmp_path):
+    engine, directory = packed
+    volume = Path(json.loads(run(directory, "--json")[1])[0]["volume"])
+    volume.write_bytes(volume.read_bytes().replace(b"hello", b"jello"))
+    code, _, error = run(directory)
+    assert code == 78 and "does not match its CRC32C" in error
+    place = Path(engine.quarantine(PACKED))
+    assert run(directory)[0] == 78
+    code, output, error = run(place, "--json", "--save-body", tmp_path / "body")
+    assert (code, [each["name"] for each in json.loads(output)]) == (1, ["/AUTH_v/c/o o"] * 2)
+    assert "but the ETag is" in error and (tmp_path / "body").read_bytes() == b"jello"
+
+
+@pytest.mark.parametrize("content", [b"", b"x" * 500])
+def test_a_file_that_is_no_record_is_refused(tmp_path, content):
+    (tmp_path / "1700000000.00000.data.record").write_bytes(content)
+    assert run(tmp_path / "1700000000.00000.data.record")[0] == 78
