@@ -21,6 +21,7 @@ from objstore.core.policy import (
     LEGACY_INDEX,
     LEGACY_NAME,
     MEMORY_ENGINE,
+    OFFERED_ENGINES,
     PACKED_ENGINE,
     UNPACKING_ENGINE,
     Policies,
@@ -37,6 +38,7 @@ EXEMPT_KEY = "unauthenticated_hosts"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
 _POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
 ENGINE_KEY = "diskfile_module"
+CONVERT_KEY = "convert_to"
 ENGINE_MODULES = {FILE_ENGINE: "", PACKED_ENGINE: "egg:objstore#packed", UNPACKING_ENGINE: "egg:objstore#unpacking"}
 """The value of ENGINE_KEY that commands write for each engine."""
 _ENGINES = {
@@ -113,6 +115,12 @@ class PolicySettings(Settings):
         text,
         "The storage engine: empty for Swift's layout, or egg:objstore#packed, which stores small objects in large "
         "files. egg:objstore#unpacking is the step between them. Change it with `objstore engine`.",
+    )
+    convert_to: str = setting(
+        "",
+        dataclasses.replace(choice("", *OFFERED_ENGINES), expected="packed, files or nothing"),
+        "The target of an unfinished conversion. `objstore engine` sets and removes it.",
+        advanced=True,
     )
 
 
@@ -233,7 +241,14 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
     engine = _ENGINES.get(settings.diskfile_module, FILE_ENGINE)
     return Policy(
-        index, settings.name, settings.aliases, settings.default, settings.deprecated, settings.policy_type, engine
+        index,
+        settings.name,
+        settings.aliases,
+        settings.default,
+        settings.deprecated,
+        settings.policy_type,
+        engine,
+        settings.convert_to,
     )
 
 

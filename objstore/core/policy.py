@@ -30,6 +30,8 @@ class Policy:
     is_deprecated: bool = False
     policy_type: str = "replication"
     engine: str = FILE_ENGINE
+    convert_to: str = ""
+    """The engine to which the policy's objects are being converted, or ""."""
 
     @property
     def names(self) -> tuple[str, ...]:

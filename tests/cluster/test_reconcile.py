@@ -1,6 +1,5 @@
 """Both sides of a partition create a container with different policies. All objects end up in one policy."""
 
-
 import pytest
 
 from tests.support.cluster import Cluster, until

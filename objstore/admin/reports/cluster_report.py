@@ -24,9 +24,11 @@ from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.members import NODES_MAX
 from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.consistency import consistency
+from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.runtime.process import control
 
 RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
@@ -46,7 +48,8 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals` and `nodes`.
+    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`, `nodes` and
+    `engines`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -57,7 +60,8 @@ def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
         others = query_other_nodes(
             directory, lambda client, node: validate_report(client.report(node, "status")), RESPONSE_TIMEOUT_S
         )
-    return merge_reports(directory, here, others)
+    engines = engine_rows(directory, control.send_command(directory.run, {"do": "status"}))
+    return {**merge_reports(directory, here, others), "engines": engines}
 
 
 def merge_reports(

@@ -19,6 +19,7 @@ from objstore.cli.recon.numbers import format_bytes
 from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
+from objstore.cluster.status.engines import engine_lines
 from objstore.cluster.status.report import status_json
 from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
@@ -241,7 +242,13 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
         f"Events:   {each['backlog']} queued for {each['target']}" + (", which is failing" if each["error"] else "")
         for each in found.get("event_targets", ())
     ]
-    return [*verdict, *inventory_lines(found), *events, *_consistency_lines(found)]
+    return [
+        *verdict,
+        *inventory_lines(found),
+        *engine_lines(found.get("engines", ())),
+        *events,
+        *_consistency_lines(found),
+    ]
 
 
 def reasons_of(found: Mapping[str, Any]) -> list[HealthProblem]:

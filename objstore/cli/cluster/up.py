@@ -28,7 +28,7 @@ from objstore.cluster.setup.init import InitError, check_directory
 from objstore.cluster.state.members import MembersError
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import IniEntry
-from objstore.node import agent, daemons, rsync_daemon, shared_processes, steps
+from objstore.node import agent, converter, daemons, rsync_daemon, shared_processes, steps
 from objstore.node.checks import check_cluster_directory
 from objstore.node.serve import programs
 from objstore.runtime.disk.fs import Fs
@@ -202,6 +202,7 @@ def supervise(
             servers = [server for server in servers if server.role != "console"]
         try:
             background = daemons.node_programs(servers, directory.log) if has_daemons else []
+            background += converter.programs(directory, servers)
             rsync = rsync_daemon.program(directory, servers)
             agent_program = agent.program(directory)
             # Without the daemons no data moves, so a next step would never become due.

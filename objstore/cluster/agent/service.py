@@ -33,7 +33,7 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
-from objstore.cluster.local import traffic_settings
+from objstore.cluster.local import engine_state, traffic_settings
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import LocalDrives
@@ -478,6 +478,15 @@ class Agent:
         with self._changing_users:
             traffic_settings.write_settings(self._directory.etc, traffic_settings.settings_of(body), self._fs)
         return b""
+
+    def engines(self, _: bytes) -> bytes:
+        """Returns this node's EngineState."""
+        return engine_state.read_state(self._directory).to_json()
+
+    def put_engines(self, body: bytes) -> bytes:
+        """Makes this node enter the stages in the body, and returns its EngineState from before that."""
+        with self._changing_users:
+            return engine_state.enter_stages(self._directory, engine_state.stages_of(body), self._fs).to_json()
 
     def rings(self, _: bytes) -> bytes:
         """Returns this node's rings. Raises RingsRefused if they differ from the set that was installed last."""

@@ -7,11 +7,16 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 from objstore.cluster.health.rules import DriveSnapshot
 from objstore.cluster.local.drive_contents import partitions_in
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.core.policy import FILE_ENGINE
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.storage.drive import DriveDirectories
 from objstore.storage.quarantine import quarantined
 
 PENDING_COUNTED = 20_000
@@ -43,6 +48,18 @@ def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
         pending_oldest_s=oldest_s,
         file_system=file_system,
     )
+
+
+def stranded_problem(path: Path, swift_dir: Path) -> str:
+    """Returns "cause; next step" if a drive has packed objects that the engine of their policy cannot read, or ""."""
+    with suppress(OSError, ConfigError):  # Other checks report these.
+        for policy in load_cluster(swift_dir).policies:
+            if policy.engine == FILE_ENGINE and DriveDirectories(str(path)).has_packed_records(policy.index):
+                return (
+                    f"it has packed objects of policy {policy.name}, whose engine is files; convert them with: "
+                    f"objstore engine DIR files --policy {policy.name}"
+                )
+    return ""
 
 
 def count_async_pendings(device: Path, bound: int = PENDING_COUNTED) -> tuple[int, bool, float | None]:

@@ -74,15 +74,19 @@ def write_settings(etc: Path, settings: TrafficSettings, fs: Fs) -> None:
     """Changes swift.conf and the access files of rsync. Raises KeyFileError, ConfigError or OSError."""
     if settings.mode is not TrafficMode.OPEN:
         ClusterKeyStore(etc, fs)
+    replace_swift_conf(etc, with_settings((etc / FILE_NAME).read_text(encoding="latin-1"), settings), fs)
+    write_access(etc, read_policy(etc), fs)
+    give_to_owner(etc / SECRETS_FILE, (etc / FILE_NAME).stat())
+
+
+def replace_swift_conf(etc: Path, text: str, fs: Fs) -> None:
+    """Durably replaces swift.conf, or the target of its link, and keeps its owner and mode. Raises OSError."""
     path = (etc / FILE_NAME).resolve()
     status = path.stat()
-    text = with_settings(path.read_text(encoding="latin-1"), settings)
-    draft = path.with_name(f".{path.name}.traffic")
+    draft = path.with_name(f".{path.name}.draft")
     fs.replace_file(str(draft), text.encode("latin-1"), status.st_mode & 0o777)
     give_to_owner(draft, status)
     fs.rename_durable(str(draft), str(path))
-    write_access(etc, read_policy(etc), fs)
-    give_to_owner(etc / SECRETS_FILE, status)
 
 
 def give_to_owner(path: Path, of_swift_conf: os.stat_result) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.directory import STORAGE_KINDS
-from objstore.config.cluster import ENGINE_KEY, ENGINE_MODULES
+from objstore.cluster.local.engine_settings import EngineStage
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
 
@@ -34,11 +34,6 @@ _POLICY = """
 [storage-policy:{index}]
 name = {name}
 default = {default}
-"""
-
-_ENGINE = """\
-# Without this line, small objects cannot be read. Change it on all nodes with: objstore engine DIR files
-{key} = {module}
 """
 
 _PROXY_CONF = """\
@@ -148,8 +143,7 @@ def swift_conf(
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
-        if engines and (module := ENGINE_MODULES[engines[index]]):
-            text += _ENGINE.format(key=ENGINE_KEY, module=module)
+        text += EngineStage(engines[index]).lines() if engines else ""
     return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.backfill import BackfillCounter
-from objstore.cluster.health.drive_state import inspect_drive
+from objstore.cluster.health.drive_state import inspect_drive, stranded_problem
 from objstore.cluster.health.rules import (
     FULL,
     ClusterSnapshot,
@@ -212,6 +212,8 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
     def look(path: Path, mount_check: bool) -> DriveSnapshot:
         fact = inspect_drive(node, path, mount_check)
         if not fact.problem and (problem := drive_problem(guards, path.name)):
+            return DriveSnapshot(node, path.name, f"refused: {problem}")
+        if not fact.problem and (problem := stranded_problem(path, files[0].swift_dir)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
         return replace(
             fact, stale_partitions=BackfillCounter(cache, SystemClock()).by_drive(files, rings, path.name)[path.name]

@@ -23,6 +23,7 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency
+from objstore.cluster.status.engines import engine_rows
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.runtime.process import control
@@ -118,9 +119,10 @@ def _event_backlogs(directory: ClusterDirectory, now_s: float) -> list[tuple[str
 
 
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
-    """Returns Status.to_json() with an added `consistency` field, for which other nodes are queried."""
+    """Returns Status.to_json() with the fields `engines` and `consistency`, for which other nodes are queried."""
     status = cluster_status(directory, supervisor)
-    return {**status.to_json(), "consistency": consistency(directory, status.reasons)}
+    engines = engine_rows(directory, supervisor)
+    return {**status.to_json(), "engines": engines, "consistency": consistency(directory, status.reasons)}
 
 
 def daemon_rows(directory: ClusterDirectory) -> list[dict[str, Any]]:

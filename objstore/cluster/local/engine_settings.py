@@ -1,0 +1,92 @@
+"""The storage engines in a node's swift.conf, and the stages in which `objstore engine` changes them.
+
+    files  ->  unpacking, convert_to packed  ->  packed, convert_to packed  ->  packed
+    packed ->  unpacking, convert_to files                                  ->  files
+
+The processes of two neighbouring stages can share a drive, but a process with the file engine cannot read what one with
+the packed engine writes. All processes of a node must therefore have reached a stage before the node enters the next.
+Different nodes may be in any stages, because they exchange objects and not their stored form.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from objstore.cluster.local.traffic_settings import replace_swift_conf
+from objstore.config.cluster import CONVERT_KEY, ENGINE_KEY, ENGINE_MODULES, FILE_NAME, POLICY_SECTION
+from objstore.core.policy import FILE_ENGINE, LEGACY_NAME, OFFERED_ENGINES, PACKED_ENGINE, UNPACKING_ENGINE, Policy
+from objstore.runtime.disk.fs import Fs
+
+WARNING = "# Packed objects cannot be read without the next line. To change it, run: objstore engine DIR files\n"
+_SECTION = re.compile(rf"^\[{POLICY_SECTION.pattern}\].*\n(?P<body>(?:(?!\[).*\n)*)", re.MULTILINE)
+_ENTRIES = re.compile(
+    rf"^{re.escape(WARNING)}|^(?:{ENGINE_KEY}|{CONVERT_KEY})[ \t]*[=:].*\n(?:[ \t]+\S.*\n)*", re.MULTILINE
+)
+_LAST_ENTRY = re.compile(r"(?:.*\n)*[ \t]*[^#;\s].*\n")
+
+
+@dataclass(frozen=True, slots=True)
+class EngineStage:
+    """The engine of a policy on one node, and the target of its unfinished conversion or ""."""
+
+    engine: str
+    convert_to: str = ""
+
+    @classmethod
+    def of(cls, policy: Policy) -> EngineStage:
+        return cls(policy.engine, policy.convert_to)
+
+    @property
+    def moves_objects(self) -> bool:
+        """Whether the converter runs in this stage, which it does once new objects are written in the target's form."""
+        return (self.engine, self.convert_to) in ((PACKED_ENGINE, PACKED_ENGINE), (UNPACKING_ENGINE, FILE_ENGINE))
+
+    def lines(self) -> str:
+        """Returns the lines of a policy's section. Swift's layout has none, so that earlier releases accept it."""
+        module = ENGINE_MODULES[self.engine]
+        text = f"{WARNING}{ENGINE_KEY} = {module}\n" if module else ""
+        return text + (f"{CONVERT_KEY} = {self.convert_to}\n" if self.convert_to else "")
+
+    def __str__(self) -> str:
+        return f"converting to {self.convert_to}" if self.convert_to else self.engine
+
+
+def stages_to(target: str) -> tuple[EngineStage, ...]:
+    """Returns the stages that lead to an engine, from any other stage."""
+    packing = (EngineStage(PACKED_ENGINE, target),) if target == PACKED_ENGINE else ()
+    return EngineStage(UNPACKING_ENGINE, target), *packing, EngineStage(target)
+
+
+def may_follow(current: EngineStage, following: EngineStage) -> bool:
+    """Returns whether a node may go from one stage to another. A conversion can be reversed at any time."""
+    target = following.convert_to or following.engine
+    stages = stages_to(target)
+    if target not in OFFERED_ENGINES or following not in stages:
+        return False
+    return following in (current, stages[0]) or current == stages[stages.index(following) - 1]
+
+
+def write_stages(etc: Path, stages: Mapping[int, EngineStage], fs: Fs) -> None:
+    """Changes the stages of some policies, by index, in swift.conf. Raises OSError."""
+    replace_swift_conf(etc, with_stages((etc / FILE_NAME).read_text(encoding="latin-1"), stages), fs)
+
+
+def with_stages(text: str, stages: Mapping[int, EngineStage]) -> str:
+    """Returns the text of swift.conf with these stages. All other lines stay as they are."""
+    text = text if text.endswith("\n") else f"{text}\n"
+    if not _SECTION.search(text):
+        text += f"\n[storage-policy:0]\nname = {LEGACY_NAME}\ndefault = yes\n"
+
+    def changed(section: re.Match[str]) -> str:
+        stage = stages.get(int(section["index"]))
+        if stage is None:
+            return section[0]
+        others = _ENTRIES.sub("", section["body"])
+        # The comments after the last entry usually describe the next section.
+        end = entries.end() if (entries := _LAST_ENTRY.match(others)) else 0
+        return section[0].removesuffix(section["body"]) + others[:end] + stage.lines() + others[end:]
+
+    return _SECTION.sub(changed, text)

@@ -1,0 +1,63 @@
+"""The part of `objstore status` that names the storage engine of each policy and shows an unfinished conversion."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.local.engine_settings import EngineStage
+from objstore.cluster.local.engine_state import current_reports
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.runtime.process import control
+
+
+def engine_rows(directory: ClusterDirectory, supervisor: control.Message) -> list[dict[str, Any]]:
+    """Returns the engine of each policy on this machine, with the progress of its drives if it is being converted.
+
+    The list is empty if swift.conf cannot be read, which status reports as a separate problem.
+    """
+    try:
+        policies = load_cluster(directory.etc).policies
+    except ConfigError:
+        return []
+    drives, _ = current_reports(directory, {policy.index: EngineStage.of(policy) for policy in policies}, supervisor)
+    return [
+        {
+            "policy": policy.name,
+            "engine": policy.engine,
+            "convert_to": policy.convert_to,
+            "drives": [each.to_json() for each in drives if each.policy == policy.index],
+        }
+        for policy in policies
+    ]
+
+
+def engine_lines(rows: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Formats the result of engine_rows()."""
+    named = [(row["policy"], str(EngineStage(row["engine"], row["convert_to"]))) for row in rows]
+    texts = {text for _, text in named}
+    listed = texts if len(texts) == 1 else [f"{text} for {name}" for name, text in named]
+    lines = [f"Engine:   {', '.join(listed)}"] if rows else []
+    for row in rows:
+        if row["convert_to"]:
+            lines.append(f"  {row['policy']}: {progress_text(row['drives'])} on this machine")
+            lines += [
+                f"    {each['node']}/{each['drive']}: {each['problem']}" for each in row["drives"] if each["problem"]
+            ]
+            lines.append(f"    Complete it with: objstore engine DIR {row['convert_to']} --policy {row['policy']}")
+    return lines
+
+
+def progress_text(drives: Sequence[Mapping[str, Any]]) -> str:
+    """Summarizes the JSON forms of some DriveReports. A drive's first pass moves the objects, and later ones check."""
+    if not drives:
+        return "no objects converted yet"
+    shares = [1.0 if each["passes"] else each["visited"] / max(1, each["partitions"]) for each in drives]
+    places = {(each["node"], each["drive"]) for each in drives}
+    busy = {(each["node"], each["drive"]) for each in drives if not each["is_finished"]}
+    return (
+        f"{sum(each['moved'] for each in drives):,} replicas converted, {int(100 * sum(shares) / len(shares))} % of "
+        f"the partitions visited, {len(places - busy)} of {len(places)} drives finished"
+    )

@@ -1,0 +1,108 @@
+"""The conversion of a machine whose servers run as separate services, for `objstore engine --conf`.
+
+No supervisor can reload these servers. Each call therefore enters one stage (cluster/local/engine_settings.py), and the
+operator reloads the servers before the next. The call that ends the conversion first moves the objects itself.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from objstore.cluster.local.conversion_report import DriveReport, remove_report
+from objstore.cluster.local.engine_settings import EngineStage, stages_to, write_stages
+from objstore.cluster.local.engine_state import EngineChangeRefused, stranded_policies
+from objstore.cluster.local.servers import RECON_KEY, ServerFile, scan_server
+from objstore.config.cluster import FILE_NAME, load_cluster
+from objstore.config.inifile import DEFAULT
+from objstore.daemon.settings import RECON_DIRECTORY
+from objstore.node.converter import NodeConverter
+from objstore.runtime.disk.fs import Fs
+from objstore.runtime.process.table import ONCE, ProcessInfo, objstore_processes
+
+_SERVER_FILES = ("object-server.conf", "object-server.conf.d", "object-server/*.conf*", "*/object-server.conf")
+
+
+def advance(
+    etc: Path, policies: Collection[int], target: str, on_progress: Callable[[Sequence[DriveReport]], None]
+) -> EngineStage | None:
+    """Takes some policies one stage towards an engine. Returns the stage, or None if they have the engine already.
+
+    Raises EngineChangeRefused, ConfigError or OSError.
+    """
+    paths = sorted({path for pattern in _SERVER_FILES for path in etc.glob(pattern)})
+    servers = [scan_server(path, "object-server", path.parent.name) for path in paths]
+    current = {each.index: EngineStage.of(each) for each in load_cluster(etc).policies if each.index in policies}
+    stages, stranded = stages_to(target), stranded_policies(servers, current)
+    steps = {
+        index: stages.index(stage) + 1 if stage in stages and index not in stranded else 0
+        for index, stage in current.items()
+    }
+    if (step := min(steps.values())) == len(stages):
+        return None
+    if outdated := _outdated_processes(etc):
+        raise EngineChangeRefused(
+            f"{outdated[0].role} (pid {outdated[0].pid}) is older than the last change of {FILE_NAME}; reload every "
+            "server and daemon of this machine, wait until the old processes have ended, and repeat this command"
+        )
+    moving = [index for index in steps if steps[index] == step]
+    for server in servers:
+        if stages[step].convert_to:
+            remove_report(_cache_of(server))
+        else:
+            _convert(etc, server, moving, on_progress)
+    write_stages(etc, dict.fromkeys(moving, stages[step]), Fs())
+    return stages[step]
+
+
+def _outdated_processes(etc: Path) -> list[ProcessInfo]:
+    """Returns the processes that may have read an earlier swift.conf. A parent only supervises its workers."""
+    processes, changed_s = objstore_processes(), (etc / FILE_NAME).stat().st_mtime
+    parents = {each.parent_pid for each in processes}
+
+    def is_configured_here(process: ProcessInfo) -> bool:
+        path = Path(process.title.removesuffix(ONCE).split(" ", 3)[-1])
+        return path.is_absolute() and any(each.is_relative_to(etc) for each in (path, path.resolve()))
+
+    old = [each for each in processes if each.pid not in parents and time.time() - each.age_s < changed_s]
+    return [each for each in old if each.role.startswith(("object-", "proxy-")) and is_configured_here(each)]
+
+
+def _convert(
+    etc: Path, server: ServerFile, policies: Collection[int], on_progress: Callable[[Sequence[DriveReport]], None]
+) -> None:
+    cluster = load_cluster(etc)
+    converter = NodeConverter(cluster, server, _cache_of(server), policies)
+    with _as_owner_of(server.devices):
+        try:
+            for drives in converter.run():
+                on_progress(drives)
+                if all(each.progress.is_finished for each in drives):
+                    return
+        finally:
+            converter.stop()
+
+
+@contextmanager
+def _as_owner_of(devices: Path) -> Iterator[None]:
+    """Makes root write as the owner of the objects, because the servers could not change the files of root."""
+    found = [path.stat() for path in devices.glob("*/objects*")] if os.geteuid() == 0 else []
+    owner = next((each for each in found if each.st_uid), None)
+    if owner is None:
+        yield
+        return
+    group = os.getegid()
+    os.setegid(owner.st_gid)
+    os.seteuid(owner.st_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(group)
+
+
+def _cache_of(server: ServerFile) -> Path:
+    return Path(server.ini.pairs(DEFAULT).get(RECON_KEY) or RECON_DIRECTORY)
