@@ -14,7 +14,7 @@ import pytest
 from objstore.config.cluster import load_cluster
 from objstore.storage.inspection import packed_count
 from tests.cluster.test_server_commands import Unit
-from tests.support.cluster import TODAY, Cluster, is_alive, objstore, until
+from tests.support.cluster import STORAGE_KINDS, TODAY, Cluster, is_alive, objstore, until
 from tests.support.drive_objects import DriveObjects, hash_directories
 from tests.support.machines import Machines
 
@@ -197,11 +197,22 @@ def test_packed_objects_under_the_file_engine_are_reported_and_recovered(tmp_pat
         client.check_all()
 
 
+def wait_until_healthy(machines):
+    for machine in machines.all:
+        until(lambda: objstore("status", machine.directory.root)[0] == 0, "the cluster is healthy", 240, 1)  # noqa: B023
+
+
 @pytest.mark.long
 def test_three_machines_are_converted_from_any_of_them_and_a_new_one_follows(tmp_path):
     with Machines(tmp_path) as machines:
-        first, second, third = machines.add(engine="files"), machines.add(), machines.add()
+        for options in {"engine": "files"}, {}, {}:
+            machine = machines.add(is_started=False, **options)
+            for kind in STORAGE_KINDS:
+                machine.configure(f"{kind}-replicator", "interval", 2, kind=kind)
+            machine.start()
+        first, second, third = machines.all
         machines.wait_for_rings()
+        wait_until_healthy(machines)
         assert first.request("PUT", "/c")[0] == 201
         clients = [Client(machine, machine.zone, 20) for machine in (first, second)]
         third.stop()
@@ -209,7 +220,7 @@ def test_three_machines_are_converted_from_any_of_them_and_a_new_one_follows(tmp
         assert code == 1 and "n3: " in error
         assert load_cluster(second.directory.etc).policies.default.engine == "files"
         third.start()
-        until(lambda: DriveObjects(third.drives[0]).all(), "the third machine has objects", poll_s=0.5)
+        wait_until_healthy(machines)
         for machine, target in (second, "packed"), (third, "files"), (first, "packed"):
             with working(clients):
                 convert(machine, target)

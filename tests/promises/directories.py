@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 from objstore.cluster.local.servers import read_servers
+from objstore.config.cluster import load_cluster
 from tests.promises import answers, everything, releases
 from tests.promises.answers import Question, Reply
 from tests.support import encryption
@@ -21,6 +22,7 @@ from tests.support.cluster import PATIENCE_S, Cluster
 from tests.support.healing import OneDirectory
 
 KEPT = Path(__file__).parents[1] / "vectors" / "directories"
+_REMOVED_FORMS = ("forms/deleted%20file", "forms/file,%20then%20deleted")
 _PORT, _NODE_PORT = 17320, 17330
 """Of the block that tests/support/ports.py leaves to directories."""
 
@@ -54,10 +56,22 @@ def make(program: Path, name: str, work: Path) -> None:
         cluster.configure(section, key, value, kind=kind)
     realms = everything.REALMS.format(*cluster.address)
     (cluster.directory.etc / "container-sync-realms.conf").write_text(realms)
+    packs = load_cluster(cluster.directory.etc).policies.default.has_packed_objects
+    if packs:
+        cluster.use_engine("")
     with cluster:
+        if packs:
+            everything.fill_as_files(cluster)
+            cluster.stop()
+            cluster.use_engine("egg:objstore#packed")
+            cluster.start()
+            everything.fill_both_forms(cluster)
         everything.fill(cluster)
         everything.fill_configured(cluster)
         cluster.stop()
+        # The next start rebuilds the indexes. They then cover these records, and the later ones are only in the logs.
+        for index in cluster.directory.nodes.glob("*/*/objects*/packed/index-*"):
+            index.unlink()
         encryption.configure(cluster)
         cluster.start("--no-daemons")
         everything.leave_undone(cluster)
@@ -69,7 +83,18 @@ def make(program: Path, name: str, work: Path) -> None:
 
 def _pack(work: Path, archive: Path) -> None:
     of_the_run = [f"--exclude=cluster/{name}" for name in ("log", "run", "output")]
-    command = ["tar", "--xattrs", "--xattrs-include=user.*", "--sort=name", *of_the_run, "-cJf", archive, "-C", work]
+    command = [
+        "tar",
+        "--xattrs",
+        "--xattrs-include=user.*",
+        "--sparse",
+        "--sort=name",
+        *of_the_run,
+        "-cJf",
+        archive,
+        "-C",
+        work,
+    ]
     subprocess.run([*command, "cluster"], check=True, timeout=PATIENCE_S)
 
 
@@ -78,7 +103,7 @@ def _questions(cluster: Cluster) -> list[Question]:
     account = "/v1/AUTH_admin"
     for user in ("", "guest:reader"):
         found += [Question(f"{account}{path}", user=user) for path in ("", "/site", "/site/index.html", "/plain/empty")]
-    removed = ("plain/deleted", "plain/expired", "dropped", "versions/removed")
+    removed = ("plain/deleted", "plain/expired", "dropped", "versions/removed", *_REMOVED_FORMS)
     found += [Question(f"{account}/{name}") for name in removed]
     found.append(Question("/v1/AUTH_gone/gone/gone", user="gone:gone"))
     servers = {server.address[1] for server in read_servers(cluster.directory) if server.role == "object-server"}

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import http.client
 import json
 import time
-from collections.abc import Mapping
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any
 
 from objstore.core.timestamp import Timestamp
+from objstore.storage.inspection import packed_records
 from objstore.wire.shard_range import ShardState
-from tests.support.cluster import PATIENCE_S, Cluster, until
+from tests.support.cluster import Cluster, until
 from tests.support.healing import OneDirectory
-from tests.support.lying_there import Database, Disks, Place
+from tests.support.lying_there import Database, Disks
 
 SETTINGS = (
     ("proxy", "app:proxy-server", "allow_account_management", "yes"),
@@ -28,6 +26,7 @@ REALMS = "[realm]\nkey = of the realm\ncluster_here = http://{}:{}/v1/\n"
 TEMP_URL_KEY = "of the account"
 FAR_AWAY = 4102444800
 """1 January 2100."""
+_PACKED_BYTES_MAX = 1 << 16
 
 
 class Owner:
@@ -74,6 +73,30 @@ def fill_configured(cluster: Cluster) -> None:
     for name in ("object", "deleted"):
         owner("PUT", f"/synced/{name}", b"synchronised")
     until(lambda: cluster.request("GET", "/mirror")[2] == b"deleted\nobject\n", "a daemon has copied both")
+
+
+def fill_as_files(cluster: Cluster) -> None:
+    """Stores small objects as files, for a release that packs and whose engine is still `files`."""
+    owner = Owner(cluster)
+    owner("PUT", "/forms")
+    for name in ("file", "file with a packed POST", "file, then packed", "file, then deleted", "deleted file"):
+        owner("PUT", f"/forms/{name}", name.encode(), X_Object_Meta_Colour="old")
+    owner("DELETE", "/forms/deleted file")
+
+
+def fill_both_forms(cluster: Cluster) -> None:
+    """Changes those objects under the packed engine, and takes other names from one form to the other."""
+    owner, large = Owner(cluster), b"L" * (_PACKED_BYTES_MAX + 1)
+    owner("POST", "/forms/file with a packed POST", X_Object_Meta_Colour="new", Content_Type="text/new")
+    owner("PUT", "/forms/file, then packed", b"packed")
+    owner("DELETE", "/forms/file, then deleted")
+    owner("PUT", "/forms/largest packed", large[1:])
+    for name, bodies in {"grown": (b"small", large), "shrunk": (large, b"small"), "large": (large,)}.items():
+        for body in bodies:
+            owner("PUT", f"/forms/{name}", body)
+    for name in ("large", "shrunk"):
+        owner("POST", f"/forms/{name}", Content_Type="text/first", X_Object_Meta_Colour="first")
+        owner("POST", f"/forms/{name}", X_Object_Meta_Colour="second")
 
 
 def _containers(owner: Owner) -> None:
@@ -140,15 +163,15 @@ def leave_undone(cluster: Cluster) -> None:
     owner("PUT", "/encrypted")
     owner("PUT", "/encrypted/secret", b"a secret", X_Object_Meta_Colour="invisible")
     owner("DELETE", "/synced/deleted")
-    _shard_ranges(disks)
-    _damage(disks)
+    _shard_ranges(cluster, disks)
+    _damage(cluster, disks)
     _with_a_node_down(cluster, owner)
     # No request reads these rows before the processes are killed, so they stay in their databases' pending files.
     for number in range(3):
         owner("PUT", f"/site/pending{number}", b"pending")
 
 
-def _shard_ranges(disks: Disks) -> None:
+def _shard_ranges(cluster: Cluster, disks: Disks) -> None:
     """As a sharder leaves them that has found ranges and not begun to cleave."""
     at = Timestamp.from_seconds(time.time()).normal
     times = {"timestamp": at, "meta_timestamp": at, "state_timestamp": at}
@@ -167,21 +190,26 @@ def _shard_ranges(disks: Disks) -> None:
     for place in container.places:
         target = f"/{place.device}/{container.partition}/AUTH_admin/large"
         headers = {"X-Timestamp": at, "X-Backend-Record-Type": "shard"}
-        assert _ask(place, "PUT", target, headers, json.dumps(ranges)) == 202
+        assert cluster.ask("PUT", target, headers, json.dumps(ranges).encode(), address=place.address).status == 202
 
 
-def _damage(disks: Disks) -> None:
+def _damage(cluster: Cluster, disks: Disks) -> None:
     """An object and a database, each on one of its disks; who reads them there sets them aside."""
     (damaged,) = (copies for copies in disks.objects() if copies.body and copies.body.name.endswith("/plain/damaged"))
     place, (name, *_) = next(iter(damaged.names.items()))
-    (file,) = Path(place.path).glob(f"objects/{damaged.partition}/*/{damaged.hash}/{name}")
-    file.write_bytes(b"DAMAGED on one disk")
-    assert _ask(place, "GET", f"/{place.device}/{damaged.partition}/AUTH_admin/plain/damaged") == 404
+    records = packed_records(Path(place.path), 0, damaged.hash)
+    (file,) = [each.volume for each in records] or Path(place.path).glob(f"objects/*/*/{damaged.hash}/{name}")
+    with open(file, "r+b") as opened:
+        opened.seek(opened.read().index(b"damaged on one disk"))
+        opened.write(b"DAMAGED")
+    target = f"/{place.device}/{damaged.partition}/AUTH_admin/plain/damaged"
+    assert cluster.ask("GET", target, address=place.address).status == 404
     limited = database(disks, "limited")
     place = limited.places[0]
     (file,) = Path(place.path).glob(f"containers/{limited.partition}/*/{limited.hash}/{limited.hash}.db")
     file.write_bytes(b"no database" * 1000)
-    assert _ask(place, "GET", f"/{place.device}/{limited.partition}/AUTH_admin/limited") == 404
+    target = f"/{place.device}/{limited.partition}/AUTH_admin/limited"
+    assert cluster.ask("GET", target, address=place.address).status == 404
 
 
 def _with_a_node_down(cluster: Cluster, owner: Owner) -> None:
@@ -201,15 +229,3 @@ def _with_a_node_down(cluster: Cluster, owner: Owner) -> None:
 
 def database(disks: Disks, container: str) -> Database:
     return next(each for each in disks.databases("container") if each.names == ("AUTH_admin", container))
-
-
-def _ask(
-    place: Place, method: str, target: str, headers: Mapping[str, str] = MappingProxyType({}), body: str = ""
-) -> int:
-    """The status that a storage server answers with."""
-    connection = http.client.HTTPConnection(*place.address, timeout=PATIENCE_S)
-    try:
-        connection.request(method, target, body, dict(headers))
-        return connection.getresponse().status
-    finally:
-        connection.close()
