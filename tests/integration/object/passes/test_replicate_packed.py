@@ -8,11 +8,13 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
+from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
 from objstore.replication.objects import bulk_push
 from objstore.replication.objects.rsync import RsyncPush, RsyncResult
 from objstore.ring.part_powers import part_powers
+from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk import change_tokens
 from objstore.runtime.disk.devices import Devices
@@ -20,6 +22,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.packed.log import Transaction
 from objstore.wire.consistency import backfill
+from objstore.wire.consistency.promise import WritePropagation
 from objstore.wire.replication import records, summaries
 from objstore.wire.replication.change_tokens import CONTENT_TYPE as TOKENS
 from tests.support.packed import LARGE
@@ -266,6 +269,59 @@ def test_a_drive_that_receives_from_another_peer_is_left_for_the_next_pass(monke
     assert kinds(nodes) == {summaries.PACKED_CONTENT_TYPE}
     clean_pass(replicator)
     assert copies.read(busy, NAME)
+
+
+@pytest.fixture
+def receiver(monkeypatch, nodes, copies):
+    """The RecordReceiver of the second primary of NAME."""
+    found, accepts = {}, RecordReceiver.accepts
+
+    def noting(self, device, policy_index):
+        found[device] = self
+        return accepts(self, device, policy_index)
+
+    monkeypatch.setattr(RecordReceiver, "accepts", noting)
+    first, second, _ = copies.primaries(NAME)
+    copies.put(first, NAME)
+    clean_pass(copies.replicator(first))
+    return found[f"sd{second}"]
+
+
+def record_of(copies, timestamp):
+    headers = {"content-type": "a/b", "etag": md5(b"new").hexdigest(), "x-container-host": "127.0.0.1:1"}
+    return records.ReplicatedRecord(
+        copies.partition(NAME), "PUT", timestamp.internal, NAME, headers, b"new", crc32c(b"new")
+    )
+
+
+@pytest.mark.parametrize("is_aborted_first", [True, False])
+def test_an_aborted_write_is_refused_or_reported_as_received(copies, receiver, is_aborted_first):
+    node, now = copies.primaries(NAME)[1], SystemClock().now()
+    address = copies.address(NAME, node)
+    if is_aborted_first:
+        receiver.aborted.withdraw(address, now, ())
+    (problem,) = receiver.store(address.device, 0, record_of(copies, now).encode())
+    assert (problem is not None) == is_aborted_first == (copies.read(node, NAME)[0] == b"hello")
+    assert receiver.aborted.withdraw(address, now, ()) == WritePropagation(not is_aborted_first, frozenset())
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"crc": 1},
+        {"partition": 99},
+        {"name": "/AUTH_r/c"},
+        {"timestamp": "never"},
+        {"headers": {"content-type": "a/b"}},
+    ],
+    ids=lambda wrong: next(iter(wrong)),
+)
+def test_an_invalid_record_costs_the_others_nothing(copies, receiver, wrong):
+    node, earlier, later = copies.primaries(NAME)[1], *(Timestamp.from_seconds(RECENT + each) for each in (1, 2))
+    frame = record_of(copies, later)._replace(**wrong).encode() + record_of(copies, earlier).encode()
+    assert [problem is None for problem in receiver.store(f"sd{node}", 0, frame)] == [False, True]
+    assert copies.live(node, NAME) == (f"{earlier.internal}.data",)
+    assert "x-container-host" not in copies.read(node, NAME)[1]
 
 
 def damage(nodes, node, body):
