@@ -40,7 +40,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.daemon.context import DaemonContext
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
-from objstore.object.passes.audit.reading import BodyReader, read_small
+from objstore.object.passes.audit.reading import ChecksumReader, read_small
 from objstore.object.passes.audit.settings import TOMBSTONE_LIFE_S, ObjectAuditorSettings
 from objstore.object.passes.audit.state import AuditProgress, ExtentProgress, load, state_path
 from objstore.object.passes.watchers import (
@@ -388,7 +388,7 @@ class ObjectAuditor:
 
     def _verify_body(self, stored: StoredObject, counts: Counter[str]) -> str | None:
         """Reads the body, and returns its defect or None. Raises OSError."""
-        reader = BodyReader(stored, self._settings.disk_chunk_size, self._fs)
+        reader = ChecksumReader(stored, self._settings.disk_chunk_size, self._fs)
         device = stored.address.device
         while True:
             read_bytes = self._threads.run(device, reader.advance)
@@ -398,7 +398,7 @@ class ObjectAuditor:
             self._wait_for_bytes(device, read_bytes)
         return self._body_problem(reader)
 
-    def _body_problem(self, reader: BodyReader) -> str | None:
+    def _body_problem(self, reader: ChecksumReader) -> str | None:
         stored = reader.stored
         if reader.size != stored.size:
             return f"the body ends after {reader.size} of {stored.size} bytes"

@@ -20,7 +20,7 @@ KEEP_CACHE_BYTES = 1 << 20
 """Larger bodies are dropped from the page cache after the audit, so that they do not evict data that clients read."""
 
 
-class BodyReader:
+class ChecksumReader:
     """Reads a body in pieces and computes its checksums. advance() runs in native threads, one call at a time."""
 
     def __init__(self, stored: StoredObject, chunk_bytes: int, fs: Fs) -> None:
@@ -63,12 +63,12 @@ class BodyReader:
 
 def read_small(
     engine: Engine, fs: Fs, addresses: Sequence[ObjectAddress], chunk_bytes: int
-) -> list[BodyReader | Absent | None]:
+) -> list[ChecksumReader | Absent | None]:
     """Examines objects and reads their bodies to the end. Raises DeviceUnavailable.
 
     The result is None for an object that is large, damaged or unreadable, and needs an audit of its own.
     """
-    found: list[BodyReader | Absent | None] = [None] * len(addresses)
+    found: list[ChecksumReader | Absent | None] = [None] * len(addresses)
     for index, address in enumerate(addresses):
         with suppress(AuditFailure, OSError, InsufficientStorage, LockTimeout):
             stored = engine.partition(address.device, address.policy_index, address.partition).examine(address.hash_hex)
@@ -77,7 +77,7 @@ def read_small(
                 continue
             with stored:
                 if stored.size <= KEEP_CACHE_BYTES:
-                    reader = BodyReader(stored, chunk_bytes, fs)
+                    reader = ChecksumReader(stored, chunk_bytes, fs)
                     reader.advance()
                     found[index] = reader
     return found
