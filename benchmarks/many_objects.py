@@ -192,8 +192,8 @@ class Bench:
         return load.run(load.Small(self.cluster.address, "PUT", paths, headers, body, time_limit_s=seconds))
 
     def _expect(self, method: str, name: str, status: int, body: bytes = b"") -> None:
-        path = f"/v1/{ACCOUNT}/{container_name(0)}/{name}"
-        until(lambda: self.cluster.request(method, path, body=body).status == status, f"{method} {name} succeeds")
+        path = f"/{container_name(0)}/{name}"
+        until(lambda: self.cluster.request(method, path, body=body)[0] == status, f"{method} {name} succeeds")
 
     def _reports(self) -> list[dict[str, Any]]:
         files = [recon.recon_file(self.cluster.directory.cache(node), recon.DAEMONS) for node in self.cluster.nodes]
