@@ -223,7 +223,10 @@ class PackedEngine:
         drive = self.drive(device, policy_index)
         with disk_errors(device):
             view = drive.log.checked_view()
-            of_files = self._files.change_tokens(device, policy_index, partitions, now_s)
+            # All missing directories have the same token, so a drive without files needs only one.
+            of_files = self._files.change_tokens(device, policy_index, partitions[:1], now_s) * len(partitions)
+            if view is None or not drive.has_no_files():
+                of_files = self._files.change_tokens(device, policy_index, partitions, now_s)
             if view is None:
                 return of_files
             power = drive.power()

@@ -344,8 +344,11 @@ class ObjectReplicator:
 
         for partition in partitions:
             scrubbed_ns.setdefault(partition, now_ns)
-        found = dict(self._patrol.walk(place, partitions, look, is_written=is_written))
-        if (packed := engine.packed(device, policy_index)) is not None:
+        packed = engine.packed(device, policy_index)
+        listed = None if packed is None else set(packed.partitions_with_files())
+        with_files = partitions if listed is None else [each for each in partitions if str(each) in listed]
+        found = dict(self._patrol.walk(place, with_files, look, is_written=is_written))
+        if packed is not None:
             expired = self._patrol.rotate(f"{place}: packed", partitions, lambda each, _: packed.scrub(str(each)))
             found = dict(expired) | found
         return found
