@@ -18,7 +18,7 @@ from objstore.config.cluster import load_cluster
 from tests.promises import answers, everything, releases
 from tests.promises.answers import Question, Reply
 from tests.support import encryption
-from tests.support.cluster import PATIENCE_S, Cluster
+from tests.support.cluster import PATIENCE_S, Cluster, until
 from tests.support.healing import OneDirectory
 
 KEPT = Path(__file__).parents[1] / "vectors" / "directories"
@@ -69,9 +69,8 @@ def make(program: Path, name: str, work: Path) -> None:
         everything.fill(cluster)
         everything.fill_configured(cluster)
         cluster.stop()
-        # The next start rebuilds the indexes. They then cover these records, and the later ones are only in the logs.
-        for index in cluster.directory.nodes.glob("*/*/objects*/packed/index-*"):
-            index.unlink()
+        if packs:
+            _rebuild_indexes(cluster)
         encryption.configure(cluster)
         cluster.start("--no-daemons")
         everything.leave_undone(cluster)
@@ -79,6 +78,17 @@ def make(program: Path, name: str, work: Path) -> None:
         _pack(work, KEPT / f"{name}.tar.xz")
         cluster.start()
         (KEPT / f"{name}.jsonl").write_text(answers.written(answers.settled(cluster, _questions)))
+
+
+def _rebuild_indexes(cluster: Cluster) -> None:
+    """Makes the indexes of a stopped cluster cover all records so far. Later records are then only in the logs."""
+    logs = list(cluster.directory.nodes.glob("*/*/objects*/packed"))
+    for index in [index for log in logs for index in log.glob("index-*")]:
+        index.unlink()
+    cluster.start()
+    until(lambda: all(any(log.glob("index-*.db")) for log in logs), "the replicators have begun the rebuilds")
+    OneDirectory(cluster).disks().objects(reads_bodies=False)  # This waits until every index can be read.
+    cluster.stop()
 
 
 def _pack(work: Path, archive: Path) -> None:
