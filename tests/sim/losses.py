@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Any
 
 import eventlet
 
+from objstore.proxy.write.batched_write import BatchedWrite
 from tests.sim.clients import ACCOUNT, CONTAINERS, OBJECTS, Clients
 from tests.sim.faults import Fault, Faults
 from tests.sim.history import Fate
-from tests.sim.host import HOST
+from tests.sim.host import HOST, current_process
 from tests.sim.world import World
 
 _READS = 8
@@ -42,7 +44,7 @@ class Losses:
             "rows wait": self._freeze_containers,
         }
         if world.store.diskfile_module:  # These engines have write batches.
-            self.kinds["proxy killed in mid-write"] = self._kill_proxies_in_mid_write
+            self.kinds["proxy killed before a row"] = self._kill_proxy_before_row
         self.weights = dict.fromkeys(self.kinds, _WEIGHT)
 
     def _rot(self) -> None:
@@ -70,19 +72,32 @@ class Losses:
                 node.restart_server("object")
             writing.wait()
 
-    def _kill_proxies_in_mid_write(self) -> None:
-        """Kills the proxies during a write, possibly after its records were stored and before its row was sent."""
-        world = self._world
-        for _ in range(_WRITES):
-            for _ in range(_WRITES):
-                self._clients.put()  # A proxy opens its write channels during its first writes.
-            writing = eventlet.spawn(self._clients.put)
-            eventlet.sleep(HOST.random.uniform(0.0, 0.01))
-            for proxy in world.proxies:
-                proxy.process.kill()
-                world.network.cut(proxy.process)
-                proxy.start()
-            writing.wait()
+    def _kill_proxy_before_row(self) -> None:
+        """Kills a proxy after the records of a write were stored, and before it has sent the row."""
+        proxy, send_row, stopped = self._clients.any_proxy(), BatchedWrite._send_row, []
+
+        def stop(*arguments: Any) -> Any:
+            if current_process() is proxy.process and not stopped:
+                stopped.append(current_process())
+                eventlet.sleep(1.0)
+            return send_row(*arguments)
+
+        def write() -> None:
+            # A proxy opens its write channels during its first writes, and large bodies do not use them.
+            for _ in range(2 * _WRITES):
+                if not stopped:
+                    self._clients.put(proxy, may_expire=False)
+
+        BatchedWrite._send_row = stop
+        writing = eventlet.spawn(write)
+        while not stopped and not writing.dead:
+            eventlet.sleep(0.1)
+        stopped.append(None)
+        if stopped[0] is proxy.process and proxy.process.is_alive:
+            proxy.process.kill()
+            self._world.network.cut(proxy.process)
+            proxy.start()
+        writing.wait()
 
     def _freeze_containers(self) -> None:
         """Freezes all container servers, so that the object servers must queue their updates."""

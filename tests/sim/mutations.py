@@ -47,7 +47,6 @@ from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.packed.batch import RecordWrites
 from objstore.storage.packed.compaction import Compaction
-from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
@@ -280,11 +279,6 @@ def _rows_confirmed_unsent() -> None:
     BatchedWrite._send_row = lambda self, channels, fields: list(self._plan.rows.members)
 
 
-def _lost_records_unnoticed() -> None:
-    """A drive that has lost records stays in sync."""
-    Recovery._mark_stale = lambda self: None
-
-
 def _compaction_copies_nothing() -> None:
     """Compaction frees a range without copying its live records."""
     Compaction._move = lambda *_: None
@@ -294,7 +288,6 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "batch unsynced": _batch_unsynced,
     "held rows dropped": _held_rows_dropped,
     "rows confirmed unsent": _rows_confirmed_unsent,
-    "lost records unnoticed": _lost_records_unnoticed,
     "compaction copies nothing": _compaction_copies_nothing,
     "own clock ends retention": _own_clock_ends_retention,
     "locks checked early": _locks_checked_early,

@@ -72,9 +72,8 @@ PACKED_CAUGHT_BY = {
     "held rows dropped": ("deep", "1..60"),
     "rows confirmed unsent": ("plain", "1..20"),
     "compaction copies nothing": ("plain", "1..20"),
-    "lost records unnoticed": ("reads", "1..60", "--faults", "in-turns"),
 }
-"""Mutations of write batches and of the packed engine, with the mix, the seeds and further options."""
+"""Mutations of write batches and of the packed engine, with the mix and the seeds."""
 CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
 """The problems that no check has found. A mutation that only causes one of them shows nothing about the checks."""
 

@@ -1,13 +1,20 @@
 """Write channels share syncs, keep the drives of a server apart, and give way to HTTP where they must."""
 
 import errno
+import logging
 import os
 import threading
+from contextlib import closing
 from hashlib import md5
 
 import pytest
 
 from objstore.config.inifile import read_ini
+from objstore.core.traffic import TrafficMode
+from objstore.http.client.api import ConnectionPool
+from objstore.http.server.handshake import ConnectionAdmission
+from objstore.http.transport.stream import PlainStream
+from objstore.http.wsgi.dispatch import BackendApp, write_channel_handler
 from objstore.node import assembly
 from objstore.runtime import green
 from objstore.runtime.checksum import crc32c
@@ -16,8 +23,10 @@ from objstore.runtime.disk.fs import Fs
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.write_batches import DECLINED, METHOD, PROTOCOL
 from objstore.wire.write_records import object_fields
+from tests.integration.http.server.test_handshake import FixedTraffic, both_modes
 from tests.integration.proxy.write import test_batched_write as batched
 from tests.integration.proxy.write.test_batched_write import PATH, connected_proxy, http_writes
+from tests.support.http import running_server
 from tests.support.replication import Copies
 from tests.support.storage_nodes import eventually
 from tests.support.wsgi import call
@@ -144,3 +153,24 @@ def test_a_server_refuses_channels_behind_a_filter_that_must_see_writes(tmp_path
     )
     app, _ = assembly.build(read_ini(tmp_path / "server.conf"), f"{kind}-server")
     assert call(app, METHOD, "/", {"upgrade": PROTOCOL}).status == status
+
+
+@both_modes
+def test_records_of_every_size_cross_an_authenticated_or_encrypted_channel(mode):
+    def commit(lane, records):
+        for record in records:
+            record.status, record.headers = 201, {"etag": md5(record.body).hexdigest(), "filler": "x" * 500}
+
+    logger, bodies = logging.getLogger("test"), [os.urandom(size) for size in (0, 1, 16_384, 65_536) * 50]
+    app = BackendApp("object", {}, {}, own_handlers={METHOD: write_channel_handler(commit, logger)}, logger=logger)
+    admission = ConnectionAdmission(FixedTraffic(mode), is_public=lambda *_: False)
+    with (
+        running_server(app, admission=admission) as server,
+        closing(ConnectionPool(traffic=FixedTraffic(mode))) as pool,
+    ):
+        eventually(lambda: pool.write_channel((server.host, server.port), 10), "the channel is open")
+        channel = pool.write_channel((server.host, server.port), 10)
+        assert (type(channel._stream) is not PlainStream) == (mode is TrafficMode.ENCRYPTED)
+        calls = [channel.submit(f"lane {number % 3}", "[]", body) for number, body in enumerate(bodies)]
+        eventually(lambda: all(each.status is not None for each in calls), "every record has its result")
+    assert [each.headers.get("etag") for each in calls] == [md5(body).hexdigest() for body in bodies]
