@@ -47,12 +47,16 @@ class Pool(Protocol):
 
 
 class BackendRequest(NamedTuple):
-    """A request without its drive. `path` is /partition/account…, percent-encoded, with the query."""
+    """A request without its drive. `path` is /partition/account…, percent-encoded, with the query.
+
+    subject: The partition, name and name hash of the object in `path`, if the caller has them at hand.
+    """
 
     method: str
     path: str
     headers: Sequence[tuple[str, str]]
     body: bytes = b""
+    subject: tuple[str, str, str] | None = None
 
     def target(self, node: ReplicaLocation) -> str:
         return _device_prefix(node.name) + self.path
@@ -63,7 +67,7 @@ def _device_prefix(device: str) -> str:
     return f"/{quote(device)}"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class LocalResponse:
     """A complete response from a local read. It has the methods of a Connection that are used after the head."""
 

@@ -71,6 +71,8 @@ class RingLocation(NamedTuple):
     path: str
     policy_type: str = REPLICATED
     """The key of an object's reader and writer (policy_types/table.py)."""
+    digest: bytes = b""
+    """The hash of an object's name."""
 
     @property
     def primaries(self) -> Sequence[ReplicaLocation]:
@@ -181,7 +183,8 @@ class Services:
         if found is None:
             raise UnknownPolicy(str(policy_index))
         ring = found.current
-        partition = ring.partition(self.cluster.secrets.digest(account, container, obj))
+        digest = self.cluster.secrets.digest(account, container, obj)
+        partition = ring.partition(digest)
         return RingLocation(
             ring,
             partition,
@@ -189,6 +192,7 @@ class Services:
             self.policy_settings.get(policy_index, self.settings),
             f"/{partition}{quoted(f'/{account}/{container}/{obj}')}",
             self._policy_types[policy_index],
+            digest,
         )
 
     # Requests

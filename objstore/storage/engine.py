@@ -306,7 +306,7 @@ class CachedReader(Protocol):
     def live(self, address: ObjectAddress) -> LiveSet: ...
 
     def open(self, address: ObjectAddress) -> StoredObject | Absent:
-        """Opens an object. Raises DamagedObject or NameMismatch."""
+        """Opens an object. A body without a descriptor has been verified. Raises DamagedObject or NameMismatch."""
 
 
 class Engine(Protocol):

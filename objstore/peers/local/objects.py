@@ -81,7 +81,7 @@ class LocalObjects:
         policies: The cluster's policies. The default is that of a cluster without [storage-policy:N] sections.
         """
         self._drives = drives
-        self._local: dict[tuple[Address, str, int], LocalDrive] = {}
+        self._local: dict[tuple[str, int, str, int], LocalDrive] = {}
         self._secrets = secrets
         self._readers = local_readers_for(policies or Policies.single())
         self._recent = LocalResponseCache()
@@ -140,14 +140,15 @@ class LocalObjects:
         if policy_index is None or policy_index not in self._readers:
             return None
         try:
-            names = backend_path(f"/-{unquote(request.path, 'latin-1')}", 5, 5)
-            place = names.partition, policy_index, names.name, self._secrets.hash_path(*names.of_object)
+            partition, name, hash_hex = request.subject or self._subject_of(request.path)
             cached: list[LocalResponse] = []
             steps: list[Step[_Found]] = []
             method = request.method
             for node in nodes:
-                drive = self._local.get((node.address, node.name, policy_index)) or self._add(node, policy_index)
-                address = ObjectAddress(node.name, *place)
+                device = node.device
+                key = device.ip, device.port, device.device, policy_index
+                drive = self._local.get(key) or self._local.setdefault(key, self._new_drive(node, policy_index))
+                address = ObjectAddress(device.device, partition, policy_index, name, hash_hex)
                 if not steps and drive.reader.has_directories and (found := self._cached(drive, address, method)):
                     cached.append(found)
                 else:
@@ -163,6 +164,11 @@ class LocalObjects:
                 self._recent.keep(directory, TIMES if cached else request.method, token, response)
             cached.append(response)
         return cached
+
+    def _subject_of(self, path: str) -> tuple[str, str, str]:
+        """Returns the partition, name and name hash in a path. Raises BadRequest if the path is not an object's."""
+        names = backend_path(f"/-{unquote(path, 'latin-1')}", 5, 5)
+        return names.partition, names.name, self._secrets.hash_path(*names.of_object)
 
     def _cached(self, drive: LocalDrive, address: ObjectAddress, method: str) -> LocalResponse | None:
         # Check this first, so that a backfill in between cannot validate data that was read earlier.
@@ -195,19 +201,18 @@ class LocalObjects:
         finally:
             stored.body.close()
 
-    def _add(self, node: ReplicaLocation, policy_index: int) -> LocalDrive:
+    def _new_drive(self, node: ReplicaLocation, policy_index: int) -> LocalDrive:
         devices, memory = self._drives[node.address]
         sync_state = SyncStateStore(devices.root, memory, policy_directory("objects", policy_index), SystemClock())
         reader = self._readers[policy_index](f"{devices.root}/{node.name}", policy_index)
-        drive = LocalDrive(devices, node.name, sync_state, self._recent.is_stable, reader)
-        self._local[node.address, node.name, policy_index] = drive
-        return drive
+        return LocalDrive(devices, node.name, sync_state, self._recent.is_stable, reader)
 
 
 def _times(live: LiveSet) -> LocalResponse | None:
-    if live.timestamp is None or live.data is None:
+    if live.data is None:
         return None
-    headers = {CHANGED: live.timestamp.internal, WRITTEN: live.data.timestamp.internal}
+    written = live.data.timestamp.internal
+    headers = {CHANGED: written if live.meta is None else live.meta.timestamp.internal, WRITTEN: written}
     return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
 
 
@@ -239,8 +244,8 @@ def _found(stored: StoredObject, with_body: bool) -> LocalResponse | None:
         return None
     body = b""
     if with_body:
-        cached, expected = stored.body.pread_cached(stored.size, 0), stored.crc32c
-        if cached is None or expected is None or crc32c(cached) != expected:
+        cached = stored.body.pread_cached(stored.size, 0)
+        if cached is None or (stored.body.fd is not None and crc32c(cached) != stored.crc32c):
             return None
         body = cached
     headers = object_headers(stored)

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from objstore.runtime import green
+from objstore.runtime.concurrency.watch import ManualWatch
 from objstore.runtime.green import monotonic
 
 T = TypeVar("T")
@@ -21,26 +22,34 @@ T = TypeVar("T")
 HOLD_S = 0.003
 WAIT_S = 0.25
 """A shorter limit would mistake a busy CPU for a hung drive, and the requests to servers would make it busier."""
+SLOW_READS_MAX = 6
+"""A drive is slow if this many successive reads from its disk have outlasted HOLD_S. Fewer may be due to a busy CPU."""
 PAUSE_S = 0.3
-"""How long a drive is skipped after a slow read. A slow drive can thus take about 1 % of the hub's time."""
+"""How long a slow drive is skipped after each read from its disk. It can thus take about 1 % of the hub's time."""
 
 
 class DriveGate:
-    """Says whether a drive may be read. It is closed while a thread waits for the drive, and after a slow read.
+    """Says whether a drive may be read. It is closed while a thread waits for the drive, and if the drive is slow.
 
     is_local: Whether the drive is known to be a block device, so that the kernel counts the blocks read from it.
     """
 
-    __slots__ = ("is_local", "late", "opens_at")
+    __slots__ = ("is_local", "late", "opens_at", "_slow_count")
 
     def __init__(self) -> None:
         self.is_local = False
         self.late: green.ThreadJob[None] | None = None
         self.opens_at = 0.0
+        self._slow_count = 0
 
     @property
     def is_open(self) -> bool:
         return (self.late is None or self.late.has_run) and monotonic() >= self.opens_at
+
+    def note_disk_read(self, elapsed_s: float) -> None:
+        self._slow_count = self._slow_count + 1 if elapsed_s > HOLD_S else 0
+        if self._slow_count >= SLOW_READS_MAX:
+            self.opens_at = monotonic() + PAUSE_S
 
 
 Step = tuple[DriveGate, Callable[[], T | None]]
@@ -50,12 +59,13 @@ Step = tuple[DriveGate, Callable[[], T | None]]
 class _Read:
     """The steps of one caller. `results` stays None unless all of them succeed."""
 
-    __slots__ = ("steps", "results", "error")
+    __slots__ = ("steps", "results", "error", "done")
 
     def __init__(self, steps: Sequence[Step[Any]]) -> None:
         self.steps = steps
         self.results: list[Any] | None = None
         self.error: Exception | None = None
+        self.done = ManualWatch()
 
 
 class _Worker:
@@ -83,17 +93,13 @@ class _Worker:
                 return None
             started = monotonic()
             result = function()
-            if monotonic() - started > HOLD_S and (self._has_used_disk() or not gate.is_local):
-                gate.opens_at = monotonic() + PAUSE_S
+            before, self._blocks_read = self._blocks_read, resource.getrusage(resource.RUSAGE_THREAD).ru_inblock
+            if self._blocks_read != before or not gate.is_local:
+                gate.note_disk_read(monotonic() - started)
             if result is None:
                 return None
             results.append(result)
         return results
-
-    def _has_used_disk(self) -> bool:
-        """Distinguishes a slow drive from a busy CPU, by the blocks that the thread has read since the last call."""
-        before, self._blocks_read = self._blocks_read, resource.getrusage(resource.RUSAGE_THREAD).ru_inblock
-        return self._blocks_read != before
 
 
 class ReadingThread:
@@ -102,7 +108,6 @@ class ReadingThread:
     def __init__(self) -> None:
         self._worker = _Worker()
         self._waiting: list[_Read] = []
-        self._done = green.Future()
         self._is_busy = False
 
     def read(self, steps: Sequence[Step[T]]) -> list[T] | None:
@@ -118,32 +123,31 @@ class ReadingThread:
         if not self._is_busy:
             self._is_busy = True
             green.call_after(0, self._start)
-        self._done.wait()
+        read.done.wait_readable()
         if read.error is not None:
             raise read.error
         return read.results
 
     def _start(self) -> None:
-        reads, done = self._waiting, self._done
-        self._waiting, self._done = [], green.Future()
+        reads, self._waiting = self._waiting, []
         try:
             job, _ = self._worker.pool.start_holding(partial(self._worker.run, reads), HOLD_S)
         except (RuntimeError, OSError):  # The process is out of threads or descriptors.
             self._worker = _Worker()
-            self._finish(done)
+            self._finish(reads)
             return
         if job.is_done:
-            self._finish(done)
+            self._finish(reads)
             return
-        cancel_timer = green.call_after(WAIT_S, partial(self._abandon, job, done))
+        cancel_timer = green.call_after(WAIT_S, partial(self._abandon, job, reads))
 
         def ended(_: object) -> None:
             cancel_timer()
-            self._finish(done)
+            self._finish(reads)
 
         job.when_done = ended
 
-    def _abandon(self, job: green.ThreadJob[None], done: green.Future) -> None:
+    def _abandon(self, job: green.ThreadJob[None], reads: list[_Read]) -> None:
         if job.has_run:
             return  # The hub was the slow one, and is about to learn that the job has ended.
         job.when_done = None
@@ -152,10 +156,11 @@ class ReadingThread:
         if (gate := worker.gate) is not None:
             gate.late, gate.opens_at = job, monotonic() + PAUSE_S
         worker.pool.close()
-        self._finish(done)
+        self._finish(reads)
 
-    def _finish(self, done: green.Future) -> None:
-        done.set()
+    def _finish(self, reads: list[_Read]) -> None:
+        for read in reads:
+            read.done.notify()
         self._is_busy = bool(self._waiting)
         if self._is_busy:
             green.call_after(0, self._start)

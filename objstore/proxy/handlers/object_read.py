@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore.authz.check import denial
-from objstore.core.http.headers import is_true, title
+from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
@@ -19,8 +19,9 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
-from objstore.wire.request import of_policy
+from objstore.wire.request import POLICY_INDEX, of_policy
 
+_POLICY_KEY = environ_key(POLICY_INDEX)
 _WITH_RANGES = frozenset(
     {
         HTTPStatus.OK,
@@ -48,16 +49,15 @@ class ObjectReads:
         if index is None:
             return failure(info.status if info.status == HTTPStatus.NOT_FOUND else HTTPStatus.SERVICE_UNAVAILABLE)
         place = services.object_place(index, account, container, obj)
-        headers = [
-            ("X-Timestamp", services.clock.now().internal),
-            policy := of_policy(index),
-            *(item for item in object_headers(environ) if item[0] != policy[0]),
-            *trace_headers(environ),
-        ]
+        policy, own = of_policy(index), object_headers(environ)
+        if _POLICY_KEY in environ:
+            own = [item for item in own if item[0] != policy[0]]
+        headers = [("X-Timestamp", services.clock.now().internal), policy, *own, *trace_headers(environ)]
         if services.settings.allow_open_expired and is_true(environ.get("HTTP_X_OPEN_EXPIRED")):
             headers.append((title(OPEN_EXPIRED), "true"))
-        backend = BackendRequest(request.method, place.path, headers)
-        return self._respond(request, place, backend, f"/{account}/{container}/{obj}")
+        name = f"/{account}/{container}/{obj}"
+        subject = str(place.partition), name, place.digest.hex()
+        return self._respond(request, place, BackendRequest(request.method, place.path, headers, b"", subject), name)
 
     def _respond(self, request: Request, place: RingLocation, backend: BackendRequest, name: str) -> Response:
         is_newest = is_true(request.environ.get("HTTP_X_NEWEST"))

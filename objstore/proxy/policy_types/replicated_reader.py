@@ -12,7 +12,7 @@ from itertools import filterfalse
 from objstore.consistency.quorum import majority
 from objstore.http.client.api import PeerError
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, wait_for_completed
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest, LocalResponse, wait_for_completed
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.read.first_response import FirstResponseRead
 from objstore.proxy.read.object_body import Extent, ObjectBody
@@ -45,9 +45,12 @@ class ReplicatedReader:
     def read(
         self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
     ) -> ObjectReadResult:
+        if (local := self._agreed_locally(request, is_agreed)) is not None:
+            found = local[1]
+            return ObjectReadResult(found.head.status, found.head.headers, found.body)
         stall_s = self._place.settings.recoverable_node_timeout
         for _ in range(_BROKEN_READS_AT_MOST):
-            read = self.choose(request, is_newest=is_newest, is_agreed=is_agreed)
+            read = self._choose_by_requests(request, is_newest, is_agreed, False)
             winner = read.winner
             if winner is None:
                 return _absence(read)
@@ -87,18 +90,31 @@ class ReplicatedReader:
         self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
     ) -> ReplicaChoice:
         """Sends the request, and finds the replica whose response is used."""
+        local = None if is_thorough else self._agreed_locally(request, is_agreed)
+        if local is not None:
+            return LocalQuorumRead(request, *local)
+        return self._choose_by_requests(request, is_newest, is_agreed, is_thorough)
+
+    def _agreed_locally(self, request: BackendRequest, is_agreed: bool) -> tuple[ReplicaLocation, LocalResponse] | None:
+        """Returns the result of a quorum read, if one is wanted and this node's own drives are enough for it."""
+        services, place = self._services, self._place
+        finder = services.caller.finder
+        if finder is None or self._use_replication or not (is_agreed or place.settings.is_strong):
+            return None
+        primaries, move = place.primaries, place.ring.moves.get(place.partition)
+        usable = [*filterfalse(services.errors.is_limited, primaries)]
+        if move is not None:
+            usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
+        return finder.agreed(usable, majority(len(primaries)), request)
+
+    def _choose_by_requests(
+        self, request: BackendRequest, is_newest: bool, is_agreed: bool, is_thorough: bool
+    ) -> ReplicaChoice:
         services, place, use_replication = self._services, self._place, self._use_replication
         primaries, move = place.primaries, place.ring.moves.get(place.partition)
         if not (place.settings.is_strong or is_agreed) or (len(primaries) == 1 and move is None):
             answers_required = len(primaries) if is_newest else 1
             return services.read(place, request, answers_required=answers_required, use_replication=use_replication)
-        finder = services.caller.finder
-        if finder is not None and not (is_thorough or use_replication):
-            usable = [*filterfalse(services.errors.is_limited, primaries)]
-            if move is not None:
-                usable = [node for node in usable if node.id != move.destination]  # It does not count alone.
-            if (found := finder.agreed(usable, majority(len(primaries)), request)) is not None:
-                return LocalQuorumRead(request, *found)
         calls = services.primary_calls(place, request, use_replication)
         quorum_read = ObjectQuorumRead(calls, services.clock, is_thorough=is_thorough)
         quorum_read.run()

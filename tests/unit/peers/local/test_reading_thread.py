@@ -1,11 +1,13 @@
 """peers/local/reading_thread.py: concurrent reads share one switch, and a slow drive costs only its own reads."""
 
+import itertools
 import threading
+from types import SimpleNamespace
 
 import pytest
 
 from objstore.peers.local import reading_thread
-from objstore.peers.local.reading_thread import DriveGate, ReadingThread
+from objstore.peers.local.reading_thread import SLOW_READS_MAX, DriveGate, ReadingThread
 from objstore.runtime import green
 from tests.support.cluster import until
 
@@ -77,11 +79,21 @@ def test_a_hung_drive_is_left_to_its_server_until_it_responds(monkeypatch):
     [(True, 0, True), (True, 8, False), (False, 0, False)],
     ids=["busy CPU", "slow disk", "network file system"],
 )
-def test_a_slow_read_closes_the_gate_if_the_drive_may_be_the_cause(monkeypatch, is_local, blocks, is_open):
+def test_slow_reads_close_the_gate_if_the_drive_may_be_the_cause(monkeypatch, is_local, blocks, is_open):
     monkeypatch.setattr(reading_thread, "HOLD_S", 0.0)
     monkeypatch.setattr(reading_thread, "PAUSE_S", 3600.0)
-    monkeypatch.setattr(reading_thread.resource, "getrusage", lambda _: type("Usage", (), {"ru_inblock": blocks}))
-    gate = DriveGate()
+    counts = itertools.count(blocks, blocks)
+    monkeypatch.setattr(reading_thread.resource, "getrusage", lambda _: SimpleNamespace(ru_inblock=next(counts)))
+    thread, gate = ReadingThread(), DriveGate()
     gate.is_local = is_local
-    assert ReadingThread().read([(gate, lambda: "read")]) == ["read"]
+    for _ in range(SLOW_READS_MAX):
+        assert thread.read([(gate, lambda: "read")]) == ["read"]
     assert gate.is_open == is_open
+
+
+def test_a_drive_that_is_sometimes_fast_stays_open(monkeypatch):
+    monkeypatch.setattr(reading_thread, "PAUSE_S", 3600.0)
+    gate = DriveGate()
+    for elapsed_s in [*[1.0] * (SLOW_READS_MAX - 1), 0.0] * 3:
+        gate.note_disk_read(elapsed_s)
+    assert gate.is_open
