@@ -10,6 +10,7 @@ Operators rely on three differences from plain PasteDeploy:
 from __future__ import annotations
 
 from collections.abc import Iterable
+from inspect import isfunction
 from typing import Any
 
 from paste.deploy.loadwsgi import APP, FILTER, PIPELINE, ConfigLoader, NicerConfigParser
@@ -38,7 +39,8 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
     pipeline = innermost
     access_keys: list[Any] = [innermost.access_keys] if hasattr(innermost, "access_keys") else []
     for filter_context in reversed(context.filter_contexts):
-        pipeline = filter_context.create()(pipeline)
+        factory = filter_context.create()
+        pipeline = factory(_as_method(pipeline) if _is_ours(factory) else pipeline)
         if hasattr(pipeline, "access_keys"):
             access_keys.append(pipeline.access_keys)
         if hasattr(pipeline, "take_access_keys"):
@@ -50,6 +52,16 @@ def load_app(ini: IniFile, name: str = "main", filters: Iterable[str] | None = N
         stands_behind(filters)
     at_the_edge = getattr(innermost, "at_the_edge", None)
     return pipeline if at_the_edge is None else at_the_edge(pipeline)
+
+
+def _as_method(app: Any) -> Any:
+    """Returns the bound __call__ of an instance, which the interpreter calls without recursing through C."""
+    return app.__call__ if isfunction(type(app).__call__) else app
+
+
+def _is_ours(factory: object) -> bool:
+    """A third party's filter gets the application itself, because it may inspect it."""
+    return getattr(factory, "__module__", "").startswith("objstore.")
 
 
 def load_filters(ini: IniFile, names: Iterable[str], app: Any) -> Any:

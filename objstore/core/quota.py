@@ -55,7 +55,7 @@ def is_settable(text: str) -> bool:
 def limit_of(metadata: Mapping[str, str], name: str) -> int | None:
     """Returns the quota with this name, or None if it is absent or not a number."""
     text = metadata.get(name, "").strip()
-    return int(text) if _is_number(text) else None
+    return int(text) if text and _is_number(text) else None
 
 
 @dataclass(frozen=True, slots=True)

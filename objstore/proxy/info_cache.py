@@ -55,6 +55,7 @@ _CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
 @dataclass(frozen=True, slots=True)
 class _Entry:
     info: AccountInfo | ContainerInfo
+    slot: int
     stamp: int
     expires_s: float
 
@@ -64,6 +65,7 @@ class InfoCache:
 
     def __init__(self, services: Services) -> None:
         self._services = services
+        self._system_prefix = services.cluster.limits.auto_create_account_prefix
         self._entries: dict[str, _Entry] = {}
         self._fetching: dict[str, green.Future] = {}
 
@@ -91,11 +93,13 @@ class InfoCache:
 
         fresh: Bypasses the cache, whose object and byte counts are soon outdated.
         """
-        found = self.container_leased(environ, account, container, fresh=fresh)
-        if self._is_undecided(found):
-            found = self._await_decision(environ, account, container)
-        if not account.startswith(self._services.cluster.limits.auto_create_account_prefix):
-            owner = self.account(environ, account)
+        found = None if fresh else self._cached(f"/{account}/{container}")
+        if not isinstance(found, ContainerInfo):
+            found = self.container_leased(environ, account, container, fresh=fresh)
+            if self._is_undecided(found):  # Such info is never cached.
+                found = self._await_decision(environ, account, container)
+        if not account.startswith(self._system_prefix):
+            owner = self._cached(f"/{account}") or self.account(environ, account)
             if owner.status in _CACHED:
                 return ContainerInfo(status=HTTPStatus.NOT_FOUND)
         return found
@@ -202,7 +206,7 @@ class InfoCache:
         entry = self._entries.get(name)
         if (
             entry is None
-            or entry.stamp != self._services.generations.current(name)
+            or entry.stamp != self._services.generations.tokens[entry.slot]
             or entry.expires_s < self._services.clock.monotonic()
         ):
             return None
@@ -221,7 +225,9 @@ class InfoCache:
         if len(self._entries) >= _ENTRIES_AT_MOST:
             self._entries.pop(next(iter(self._entries)))
         self._entries.pop(name, None)
-        self._entries[name] = _Entry(info, stamp, fetched_s + min(life_s, most_s))
+        self._entries[name] = _Entry(
+            info, self._services.generations.slot_of(name), stamp, fetched_s + min(life_s, most_s)
+        )
 
     def _fetch_account(self, environ: Environ, account: str) -> AccountInfo:
         place = self._services.account_place(account)

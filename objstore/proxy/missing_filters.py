@@ -34,7 +34,7 @@ class FilterFeature:
 
 def _query(name: str, methods: frozenset[str] | None = None) -> Detector:
     def sign(environ: Environ) -> str:
-        if methods is not None and environ["REQUEST_METHOD"] not in methods:
+        if not environ.get("QUERY_STRING") or (methods is not None and environ["REQUEST_METHOD"] not in methods):
             return ""
         parameters = parse_qsl(environ.get("QUERY_STRING", ""), keep_blank_values=True)
         return f"?{name}" if any(key == name for key, _ in parameters) else ""
@@ -46,7 +46,8 @@ def _setting(prefix: str) -> Detector:
     """Detects a header of a PUT or POST that sets a value. An empty header removes a setting, which needs no filter."""
 
     def sign(environ: Environ) -> str:
-        if environ["REQUEST_METHOD"] not in _CHANGES:
+        # Searching the joined keys costs much less than testing each of them.
+        if environ["REQUEST_METHOD"] not in _CHANGES or prefix not in "".join(environ):
             return ""
         found = (key for key, value in environ.items() if key.startswith(prefix) and value)
         return next((title(header_name(key)) for key in found), "")

@@ -33,7 +33,10 @@ class ResellerPrefixes:
 
     def prefix_of(self, account: str) -> str | None:
         """Returns the longest prefix of the account's name, or None if the account belongs to another auth filter."""
-        return next((prefix for prefix in self._longest_first if account.startswith(prefix)), None)
+        for prefix in self._longest_first:
+            if account.startswith(prefix):
+                return prefix
+        return None
 
     def authorize(self, request: Request, judge: PermissionCheck) -> Response | None:
         """Returns None to allow the request, and records the reason in the environ, or returns a response that denies

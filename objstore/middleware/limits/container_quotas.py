@@ -17,7 +17,7 @@ from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, reads
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
-from objstore.core.quota import EXCEEDED, QuotaAllowance, QuotaExceeded, QuotaUsage, is_settable
+from objstore.core.quota import EXCEEDED, NO_QUOTA, QuotaAllowance, QuotaExceeded, QuotaUsage, is_settable
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import INFO, Environ, StartResponse, WSGIApp, client_path_of
@@ -52,7 +52,7 @@ class ContainerQuotas:
             return None
         assert path.account is not None and path.container is not None
         quota = remaining_quota(environ, path.account, path.container)
-        if not quota.is_limited:
+        if quota is NO_QUOTA:
             return None
         return upload_refusal(self._app, environ, environ[INFO].container(environ, path.account, path.container), quota)
 

@@ -28,7 +28,8 @@ class Generations:
 
     def __init__(self, slot_count: int = _SLOTS) -> None:
         self._memory = mmap.mmap(-1, slot_count * _SLOT_BYTES)
-        self._slots = memoryview(self._memory).cast("Q")
+        self.tokens = memoryview(self._memory).cast("Q")
+        """The current generation in each slot. A caller that keeps slot_of(name) need not hash the name again."""
         self._slot_count = slot_count
         self._last = 0
         self.id = 1 + int.from_bytes(os.urandom(6))
@@ -36,13 +37,13 @@ class Generations:
 
     def current(self, name: str) -> int:
         """Returns the current generation of a name. Read it before fetching the value to be cached."""
-        return self._slots[self._slot(name)]
+        return self.tokens[self.slot_of(name)]
 
     def bump(self, name: str) -> None:
         """Invalidates every cached entry of the name, in every process."""
-        self._slots[self._slot(name)] = self._fresh()
+        self.tokens[self.slot_of(name)] = self._fresh()
 
-    def _slot(self, name: str) -> int:
+    def slot_of(self, name: str) -> int:
         # hash() is salted per process, so the workers of a spawned pool would disagree. crc32 is not.
         return zlib.crc32(name.encode("utf-8", "surrogateescape")) % self._slot_count
 

@@ -117,6 +117,15 @@ def _claim(
     credential: str, signed_headers: str, signature: str, stamp: str, lifetime_s: int | None, service: str = "s3"
 ) -> ClaimV4:
     code = "AuthorizationHeaderMalformed" if lifetime_s is None else "AuthorizationQueryParametersError"
+    key_id, date, region, names = _claimed_scope(credential, signed_headers, stamp, service, code)
+    return ClaimV4(key_id, date, region, names, signature, stamp, lifetime_s, service)
+
+
+@lru_cache(maxsize=256)
+def _claimed_scope(
+    credential: str, signed_headers: str, stamp: str, service: str, code: str
+) -> tuple[str, str, str, tuple[str, ...]]:
+    """Returns the key's id, the date, the region and the signed headers, which a client repeats within a second."""
     # The id itself may have a slash; the other four have none.
     parts = credential.rsplit("/", 4)
     if len(parts) != 5 or parts[3:] != [service, "aws4_request"]:
@@ -126,7 +135,7 @@ def _claim(
         raise S3Error("AccessDenied", "The request requires an X-Amz-Date (YYYYMMDDTHHMMSSZ) or Date header.")
     if stamp[:8] != date:
         raise S3Error(code, f"The credential has the date {date}, but the request has the date {stamp[:8]}.")
-    return ClaimV4(key_id, date, region, tuple(signed_headers.split(";")), signature, stamp, lifetime_s, service)
+    return key_id, date, region, tuple(signed_headers.split(";"))
 
 
 def _stamp_of_date(text: str) -> str:

@@ -74,6 +74,7 @@ _CORE_KEY = "HTTP_X_ACCOUNT_SYSMETA_CORE_ACCESS_CONTROL"
 _USER_HEADER = "x-objstore-user"
 _TOKEN_HEADERS = ("x-auth-token", "x-auth-token-expires", "x-storage-token", "x-storage-url", _USER_HEADER)
 _CACHED_TOKENS = 4096
+_ACCESS_KEYS_CACHED = 1024
 _RETRY_AFTER_S = 5
 _OF_IAM = ".iam"
 """The account and the user in the token of an IAM access key. Swift's proxies and earlier releases grant it nothing."""
@@ -115,6 +116,7 @@ class Tempauth:
         self._throttle = throttle or LoginThrottle()
         self._auth_prefix = "/" + settings.auth_prefix.strip("/") + "/" if settings.auth_prefix.strip("/") else "/"
         self._token_cache: dict[str, TokenClaims] = {}
+        self._access_key_cache: dict[str, tuple[tuple[_Member, str, bool], AccessKey]] = {}
         self._configure(settings)
         self._live = LiveSection(source, self._reconfigure, now=now, logger=self._logger)
 
@@ -131,6 +133,7 @@ class Tempauth:
         self._members = {identity: _Member(user, user.granted(prefixes)) for identity, user in users.items()}
         self._pairs = KeyPairs(settings.access_keys(), users.values(), self._default_key)
         self._token_cache.clear()
+        self._access_key_cache.clear()
 
     def _reconfigure(self, pairs: Mapping[str, str]) -> None:
         """Applies new options of the section, either completely or not at all. Raises ConfigError."""
@@ -207,6 +210,16 @@ class Tempauth:
             secret = member.user.key if member is not None else ""
         if member is None:
             return None
+        is_permanent = pair is None or pair.until_s is None
+        known = self._access_key_cache.get(key_id)
+        if known is None or known[0] != (member, secret, is_permanent):
+            if len(self._access_key_cache) >= _ACCESS_KEYS_CACHED:
+                self._access_key_cache.clear()
+            known = (member, secret, is_permanent), self._access_key(key_id, member, secret, is_permanent)
+            self._access_key_cache[key_id] = known
+        return known[1]
+
+    def _access_key(self, key_id: str, member: _Member, secret: str, is_permanent: bool) -> AccessKey:
         user = member.user
         account = self._prefixes[0] + user.account
         return AccessKey(
@@ -218,8 +231,7 @@ class Tempauth:
             lambda environ: self._identify(environ, member.groups),
             lambda: session_key(self._default_key(), key_id, secret),
             has_account=self._has_account,
-            is_administrator=(user.is_admin or RESELLER_ADMIN in user.groups)
-            and (pair is None or pair.until_s is None),
+            is_administrator=(user.is_admin or RESELLER_ADMIN in user.groups) and is_permanent,
         )
 
     def _has_account(self, name: str) -> bool:

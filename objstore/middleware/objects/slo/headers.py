@@ -13,7 +13,6 @@ SLO_SIZE = "x-object-sysmeta-slo-size"
 OVERRIDE_ETAG = ROW_ETAG
 _FLAG_TITLE = "X-Static-Large-Object"
 _ETAG_IS_AT, _IGNORE_RANGE = environ_key(ETAG_IS_AT), environ_key(WHOLE_IF_PRESENT)
-_CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH")
 
 
 def is_manifest(headers: list[tuple[str, str]]) -> bool:
@@ -32,7 +31,7 @@ def add_manifest_headers(environ: Environ, *, whole: bool) -> None:
 
     whole: Request the whole manifest even if the request has no Range. A plain GET gets neither header.
     """
-    if any(key in environ for key in _CONDITIONS):
+    if "HTTP_IF_MATCH" in environ or "HTTP_IF_NONE_MATCH" in environ:
         # The server uses the first listed header that the object has, so an outer filter's header takes precedence.
         listed = environ.get(_ETAG_IS_AT)
         environ[_ETAG_IS_AT] = f"{listed},{SLO_ETAG}" if listed else SLO_ETAG

@@ -91,6 +91,8 @@ class VersionedWrites:
         if version_id:
             keep_operation(environ)  # Below, the version id leaves the query or becomes part of the path.
         is_kept = _has_versions(info) or location_of(info) is not None
+        if not (is_kept or version_id):
+            return self._app(environ, start_response)
         if method in ("PUT", "POST", "DELETE") and is_kept and not version_id:
             guarded = with_guard(self._app, environ, is_linked=_has_versions(info))
             if guarded is not environ:
