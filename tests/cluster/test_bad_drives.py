@@ -13,6 +13,7 @@ from objstore.config.cluster import load_cluster
 from objstore.ring.formats.ring_file import load
 from objstore.runtime.disk import failed_drives
 from tests.support.cluster import PATIENCE_S, TODAY, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.faulty_drive import EVERYTHING, READS, SYNCS, WRITES, FaultyDrive
 from tests.support.machines import Machine
 from tests.support.mounts import Mount
@@ -34,10 +35,10 @@ _numbers = count()
 
 
 @contextmanager
-def running(root):
+def running(root, engine):
     """A machine with the drives root/drives/a to d, and some objects."""
     ports = PortBlock()
-    machine = Machine(root, 1, ports, None, reads_drives=True)
+    machine = Machine(root, 1, ports, None, reads_drives=True, engine=engine)
     machine.drives = [root / "drives" / name for name in "abcd"]
     try:
         for kind, daemons in DAEMONS.items():
@@ -53,15 +54,15 @@ def running(root):
         ports.release()
 
 
-@pytest.fixture(scope="module")
-def faulty(tmp_path_factory):
+@pytest.fixture(scope="module", params=["packed", pytest.param("files", marks=pytest.mark.long)])
+def faulty(request, tmp_path_factory):
     """(machine, its drive on FUSE)"""
     root = tmp_path_factory.mktemp("faulty")
     with ExitStack() as stack:
         drive = stack.enter_context(FaultyDrive(root / "drives" / BAD, root / "backing"))
         for name in "bcd":
             stack.enter_context(Mount(root, root / "drives" / name, "tmpfs", 256 << 20))
-        yield stack.enter_context(running(root)), drive
+        yield stack.enter_context(running(root, request.param)), drive
 
 
 def expect(machine, status, method, path="", body=None, headers=None):
@@ -148,10 +149,11 @@ def goes_on_without_the_drive(machine):
 def comes_back(machine, directory, missed):
     until(lambda: statuses_of_the_bad_drive(machine) == {404}, "the drive is served again", poll_s=0.5)
     until(lambda: BAD not in out_of_service(machine), "status no longer names the drive")
-    until(lambda: list(directory.glob(f"objects/*/*/{missed}/*.data")), "the drive has caught up", poll_s=0.5)
+    drive = DriveObjects(directory)
+    until(lambda: missed in (hash_hex for _, hash_hex in drive.all()), "the drive has caught up", poll_s=0.5)
 
 
-@pytest.mark.long_except("everything hangs")
+@pytest.mark.long_except("packed-everything hangs")
 @pytest.mark.parametrize(
     ("fault", "operations"),
     [
@@ -192,13 +194,14 @@ def test_no_event_loop_has_made_a_call_to_the_drive(faulty):
 
 
 @pytest.mark.long
-def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path):
+@pytest.mark.parametrize("engine", ["packed", "files"])
+def test_a_machine_goes_on_while_one_of_four_file_systems_is_frozen(tmp_path, engine):
     fsfreeze = programs({"fsfreeze": "util-linux"})["fsfreeze"]
     frozen = tmp_path / "drives" / BAD
     with ExitStack() as stack:
         for name in "abcd":
             stack.enter_context(Mount(tmp_path, tmp_path / "drives" / name, "ext4", 256 << 20))
-        machine = stack.enter_context(running(tmp_path))
+        machine = stack.enter_context(running(tmp_path, engine))
         subprocess.run([fsfreeze, "-f", frozen], check=True)
         try:
             missed = goes_on_without_the_drive(machine)

@@ -120,19 +120,21 @@ class Cluster:
         program: Sequence[str | Path] = TODAY,
         consistency: str = "",
         reads_drives: bool = False,
+        engine: str = "",
     ) -> None:
         """Stores the options.
 
         consistency: "available" for tests that fail more replicas than a majority tolerates, or "" for the default.
         reads_drives: Whether the proxy reads local drives directly, as in a new cluster. Otherwise it sends every read
         to the object servers, as if each node were a separate machine, so that their faults are visible.
+        engine: "files" for tests that rely on Swift's layout, or "" for the default of a new cluster.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
         self._arguments += ["--proxy-workers", proxy_workers]
         for policy in policies:
             self._arguments += ["--policy", policy]
-        self._arguments += options
+        self._arguments += [*options, *(["--engine", engine] if engine else [])]
         self.within = tuple(within)
         self.program = program
         self._consistency = consistency
@@ -269,6 +271,10 @@ class Cluster:
         """Returns the value of a key in the proxy's file."""
         return read_ini(self.init().directory.proxy_conf).entries(section)[key].value
 
+    def separate_servers(self) -> None:
+        """Gives each storage server its own process, so that a test can freeze, kill or measure it alone."""
+        self.configure("DEFAULT", "combine_servers", "no")
+
     def wait_for_slow_nodes(self) -> None:
         """Raises the proxy's timeouts, so that a node that is slow on a busy machine is not replaced by another."""
         for patience in ("concurrency_timeout", "lend_timeout", "post_quorum_timeout"):
@@ -313,17 +319,18 @@ class Cluster:
         """Returns the pids of a node ("-" for the proxy), of a role ("object-server"), or of all but the supervisor."""
         status = self.status()
         assert status is not None, self.output()
-        return [
+        found = (
             row["pid"]
             for row in status["processes"]
             if row["pid"]
             and row["role"] != "supervisor"
             and node in (None, row["node"])
             and role in (None, row["role"])
-        ]
+        )
+        return list(dict.fromkeys(found))
 
     def processes(self) -> list[Process]:
-        """Returns all running processes, including the supervisor."""
+        """Returns all running programs, including the supervisor. Those that share a process have the same pid."""
         status = self.status()
         assert status is not None, self.output()
         return [
@@ -333,9 +340,10 @@ class Cluster:
         ]
 
     def pids_by_role(self) -> dict[str, list[int]]:
+        """Returns every pid once. A process with several programs is listed under the first, such as "object"."""
         found: dict[str, list[int]] = {}
-        for each in self.processes():
-            found.setdefault(each.role, []).append(each.pid)
+        for each in {each.pid: each for each in reversed(self.processes())}.values():
+            found.setdefault(each.role, []).insert(0, each.pid)
         return found
 
     @property
