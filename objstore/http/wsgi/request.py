@@ -6,7 +6,8 @@ same environ in WebOb if its parsers are useful to them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache
 from urllib.parse import parse_qsl
 
 from objstore.core.errors import BadRequest, InvalidTimestamp
@@ -53,12 +54,10 @@ class Request:
 
     def headers(self, prefix: str = "") -> Iterator[tuple[str, str]]:
         """Yields the lower-case name and the value of every header that starts with a lower-case prefix."""
-        key_prefix = environ_key(prefix) if prefix else "HTTP_"
-        for key, value in self.environ.items():
-            if key.startswith(key_prefix):
-                yield header_name(key), value
-            elif not prefix and value and key in ("CONTENT_TYPE", "CONTENT_LENGTH"):
-                yield header_name(key), value
+        environ = self.environ
+        for key in filter(_is_header_with(prefix), environ):
+            if environ[key] or prefix or key not in _UNPREFIXED:
+                yield header_name(key), environ[key]
 
     @property
     def content_length(self) -> int | None:
@@ -92,3 +91,13 @@ class Request:
 
     def backend_path(self, least: int, most: int) -> BackendPath:
         return backend_path(self.path, least, most)
+
+
+_UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
+
+
+@lru_cache(maxsize=64)
+def _is_header_with(prefix: str) -> Callable[[str], bool]:
+    """Returns a test of environ keys. It caches its results, because most keys recur in every request."""
+    key_prefix = environ_key(prefix) if prefix else "HTTP_"
+    return lru_cache(maxsize=1024)(lambda key: key.startswith(key_prefix) or (not prefix and key in _UNPREFIXED))

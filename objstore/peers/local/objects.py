@@ -154,9 +154,9 @@ class LocalObjects:
                 else:
                     steps.append((drive.gate, partial(self._read_checked, drive, address, method)))
                 method = TIMES
-            read = self._thread.read(steps) if steps else []
-        except (OSError, DomainError, DamagedObject, NameMismatch):
+        except (OSError, DomainError):
             return None
+        read = self._thread.read(steps) if steps else []
         if read is None:
             return None
         for response, directory, token in read:
@@ -178,16 +178,19 @@ class LocalObjects:
 
     def _read_checked(self, drive: LocalDrive, address: ObjectAddress, method: str) -> _Found | None:
         """Runs in the thread. Returns None if the drive is stale, or if only its server can respond."""
-        # Check this first, so that a backfill in between cannot validate older data.
-        if not drive.is_in_sync(address.partition):
-            return None
         reader, token = drive.reader, None
-        generation, directory = reader.generation, reader.directory(address) if reader.has_directories else None
-        if directory is not None and not self._recent.is_stable(token := drive.change_token(directory)):
-            token = None
-        response = self._read(reader, address, method)
-        if response is None or (reader.generation != generation and not drive.is_in_sync(address.partition)):
-            return None
+        try:
+            # Check this first, so that a backfill in between cannot validate older data.
+            if not drive.is_in_sync(address.partition):
+                return None
+            generation, directory = reader.generation, reader.directory(address) if reader.has_directories else None
+            if directory is not None and not self._recent.is_stable(token := drive.change_token(directory)):
+                token = None
+            response = self._read(reader, address, method)
+            if response is None or (reader.generation != generation and not drive.is_in_sync(address.partition)):
+                return None
+        except (OSError, DomainError, DamagedObject, NameMismatch):
+            return None  # The error must end here: its traceback may hold open files, which the hub must not close.
         return response, directory, token
 
     def _read(self, reader: CachedReader, address: ObjectAddress, method: str) -> LocalResponse | None:

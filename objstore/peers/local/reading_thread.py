@@ -11,6 +11,7 @@ from __future__ import annotations
 import resource
 from collections.abc import Callable, Sequence
 from functools import partial
+from time import process_time
 from typing import Any, TypeVar
 
 from objstore.runtime import green
@@ -22,8 +23,8 @@ T = TypeVar("T")
 HOLD_S = 0.003
 WAIT_S = 0.25
 """A shorter limit would mistake a busy CPU for a hung drive, and the requests to servers would make it busier."""
-SLOW_READS_MAX = 6
-"""A drive is slow if this many successive reads from its disk have outlasted HOLD_S. Fewer may be due to a busy CPU."""
+SLOW_SCORE = 8
+"""The score at which a drive is slow. A read from its disk adds 1 if it outlasts HOLD_S, and otherwise subtracts 3."""
 PAUSE_S = 0.3
 """How long a slow drive is skipped after each read from its disk. It can thus take about 1 % of the hub's time."""
 
@@ -34,21 +35,21 @@ class DriveGate:
     is_local: Whether the drive is known to be a block device, so that the kernel counts the blocks read from it.
     """
 
-    __slots__ = ("is_local", "late", "opens_at", "_slow_count")
+    __slots__ = ("is_local", "late", "opens_at", "_score")
 
     def __init__(self) -> None:
         self.is_local = False
         self.late: green.ThreadJob[None] | None = None
         self.opens_at = 0.0
-        self._slow_count = 0
+        self._score = 0
 
     @property
     def is_open(self) -> bool:
         return (self.late is None or self.late.has_run) and monotonic() >= self.opens_at
 
     def note_disk_read(self, elapsed_s: float) -> None:
-        self._slow_count = self._slow_count + 1 if elapsed_s > HOLD_S else 0
-        if self._slow_count >= SLOW_READS_MAX:
+        self._score = min(self._score + 1, SLOW_SCORE) if elapsed_s > HOLD_S else max(self._score - 3, 0)
+        if self._score == SLOW_SCORE:
             self.opens_at = monotonic() + PAUSE_S
 
 
@@ -76,9 +77,10 @@ class _Worker:
         self.gate: DriveGate | None = None
         self.is_abandoned = False
         self._blocks_read = 0
+        self._idle_s = 0.0
 
     def run(self, reads: list[_Read]) -> None:
-        self.gate = None
+        self.gate, self._idle_s = None, _idle_s()
         for read in reads:
             try:
                 read.results = self._results_of(read.steps)
@@ -91,15 +93,20 @@ class _Worker:
             self.gate = gate  # Set first: the hub abandons the thread, and then looks which drive it may be using.
             if self.is_abandoned or not gate.is_open:
                 return None
-            started = monotonic()
             result = function()
-            before, self._blocks_read = self._blocks_read, resource.getrusage(resource.RUSAGE_THREAD).ru_inblock
-            if self._blocks_read != before or not gate.is_local:
-                gate.note_disk_read(monotonic() - started)
+            blocks, idle_s = resource.getrusage(resource.RUSAGE_THREAD).ru_inblock, _idle_s()
+            if blocks != self._blocks_read or not gate.is_local:
+                gate.note_disk_read(idle_s - self._idle_s)
+            self._blocks_read, self._idle_s = blocks, idle_s
             if result is None:
                 return None
             results.append(result)
         return results
+
+
+def _idle_s() -> float:
+    """Returns a clock that stands still while the process runs, so that waits for the GIL are not blamed on a drive."""
+    return monotonic() - process_time()
 
 
 class ReadingThread:

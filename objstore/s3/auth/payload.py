@@ -81,6 +81,7 @@ class Payload:
 
     problem: The error in the body, as soon as one is found.
     algorithm: The algorithm of the client's checksum, or None.
+    stated: The checksum in the request's headers, which is not verified yet, or None.
     checksum: The client's checksum, once the whole body has matched it. It is None if the client sent none.
     """
 
@@ -105,7 +106,7 @@ class Payload:
         self._source = source
         self._size = size
         self._sha256 = sha256
-        self._stated = checksum
+        self.stated = checksum
         self._trailing = trailing
         self._chunks = chunks
         self._count = 0
@@ -204,7 +205,7 @@ class Payload:
             raise S3Error("IncompleteBody", f"The body has {self._count} bytes, but {self._size} were declared.")
         if self._body_hash is not None and self._body_hash.hexdigest() != self._sha256:
             raise S3Error("XAmzContentSHA256Mismatch")
-        stated = checksums.in_trailers(trailers, self._trailing) or self._stated
+        stated = checksums.in_trailers(trailers, self._trailing) or self.stated
         if stated is None or self._hasher is None:
             return
         found = checksums.text(self._hasher.digest())

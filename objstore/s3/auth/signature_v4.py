@@ -176,7 +176,15 @@ def string_to_sign(claim: ClaimV4, canonical: str) -> str:
 
 
 def signature(secret: str, claim: ClaimV4, text: str) -> str:
-    return hmac.digest(signing_key(secret, claim.date, claim.region, claim.service), text.encode(), "sha256").hex()
+    mac = _keyed_mac(secret, claim.date, claim.region, claim.service).copy()
+    mac.update(text.encode())
+    return mac.hexdigest()
+
+
+@lru_cache(maxsize=256)
+def _keyed_mac(secret: str, date: str, region: str, service: str) -> hmac.HMAC:
+    """Returns an HMAC that must only be copied, which costs less than setting up its key again."""
+    return hmac.new(signing_key(secret, date, region, service), digestmod="sha256")
 
 
 @lru_cache(maxsize=4096)

@@ -156,7 +156,7 @@ def put(call: S3Call) -> Response:
     md5 = checksums.md5_of_header(call.environ)
     if md5 is not None:
         headers["HTTP_ETAG"] = md5
-    stated = checksums.header_checksum(call.environ)
+    stated = None if call.payload is None else call.payload.stated
     if stated is not None:
         headers[checksums.STORED_KEY] = stated.stored
     response = call.forward("PUT", headers=headers, has_body=True, condition=condition)

@@ -57,12 +57,13 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
     """Returns the headers of a PUT or copy that are stored with the object, as Swift environ keys. Raises S3Error."""
     found: dict[str, str] = {"CONTENT_TYPE": environ.get("CONTENT_TYPE") or DEFAULT_TYPE}
     size = 0
-    for key, value in environ.items():
+    for key in filter(_is_stored, environ):
+        value = environ[key]
         if key.startswith(_S3):
             name = key[len(_S3) :]
             size += len(name.replace(UNDERSCORE, "_")) + len(value)
             found[_SWIFT + name] = value
-        elif key in _PLAIN:
+        else:
             found[key] = value
     if size > METADATA_BYTES_MAX:
         fields = {"Size": str(size), "MaxSizeAllowed": str(METADATA_BYTES_MAX)}
@@ -74,6 +75,11 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
         if kept:
             found["HTTP_CONTENT_ENCODING"] = kept
     return found
+
+
+@lru_cache(maxsize=4096)
+def _is_stored(key: str) -> bool:
+    return key.startswith(_S3) or key in _PLAIN
 
 
 def uninherited_headers(environ: Mapping[str, Any]) -> dict[str, str]:

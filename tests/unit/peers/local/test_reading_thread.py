@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from objstore.peers.local import reading_thread
-from objstore.peers.local.reading_thread import SLOW_READS_MAX, DriveGate, ReadingThread
+from objstore.peers.local.reading_thread import SLOW_SCORE, DriveGate, ReadingThread
 from objstore.runtime import green
 from tests.support.cluster import until
 
@@ -81,19 +81,21 @@ def test_a_hung_drive_is_left_to_its_server_until_it_responds(monkeypatch):
 )
 def test_slow_reads_close_the_gate_if_the_drive_may_be_the_cause(monkeypatch, is_local, blocks, is_open):
     monkeypatch.setattr(reading_thread, "HOLD_S", 0.0)
+    monkeypatch.setattr(reading_thread, "process_time", lambda: 0.0)
     monkeypatch.setattr(reading_thread, "PAUSE_S", 3600.0)
     counts = itertools.count(blocks, blocks)
     monkeypatch.setattr(reading_thread.resource, "getrusage", lambda _: SimpleNamespace(ru_inblock=next(counts)))
     thread, gate = ReadingThread(), DriveGate()
     gate.is_local = is_local
-    for _ in range(SLOW_READS_MAX):
+    for _ in range(SLOW_SCORE):
         assert thread.read([(gate, lambda: "read")]) == ["read"]
     assert gate.is_open == is_open
 
 
-def test_a_drive_that_is_sometimes_fast_stays_open(monkeypatch):
+@pytest.mark.parametrize("slow_count, is_open", [(1, True), (3, True), (7, False)])
+def test_a_drive_is_slow_if_most_reads_from_its_disk_are(monkeypatch, slow_count, is_open):
     monkeypatch.setattr(reading_thread, "PAUSE_S", 3600.0)
     gate = DriveGate()
-    for elapsed_s in [*[1.0] * (SLOW_READS_MAX - 1), 0.0] * 3:
+    for elapsed_s in [*[1.0] * slow_count, 0.0] * 10:
         gate.note_disk_read(elapsed_s)
-    assert gate.is_open
+    assert gate.is_open == is_open
