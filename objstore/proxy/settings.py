@@ -116,7 +116,7 @@ class ProxySettings(PolicyChoices):
     read_local_drives: bool = setting(
         "yes",
         boolean,
-        "Read small objects that are in this node's page cache directly, without a request to its object servers. "
+        "Read small objects directly from this node's drives, without a request to its object servers. "
         "Their configuration files must be beside swift.conf.",
     )
     recheck_account_existence: float = setting("60", decimal(0), "Seconds for which account info is cached.")

@@ -57,6 +57,10 @@ def mark_factory(global_conf, mark):
     return around
 
 
+def inspecting_factory(global_conf, mark):
+    return lambda app: Response(200, {}, type(app).__name__.encode())
+
+
 @pytest.fixture
 def load(tmp_path):
     def load(text):
@@ -68,6 +72,11 @@ def load(tmp_path):
 
 def test_filters_are_called_in_order_and_see_the_services_of_the_application(load):
     assert send(load(INI)).body == b"outer knows the service,inner knows the service"
+
+
+def test_a_filter_of_a_third_party_gets_the_application_itself(load):
+    pipeline = load(INI.replace("outer inner app", "inner app").replace(":mark_factory", ":inspecting_factory"))
+    assert send(pipeline).body == b"WithServices"
 
 
 def test_an_application_without_services_is_only_wrapped(load):

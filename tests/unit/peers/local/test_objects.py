@@ -2,6 +2,7 @@
 
 import errno
 import os
+import random
 
 import pytest
 
@@ -16,6 +17,7 @@ from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files import removal
+from objstore.storage.packed import tail
 from objstore.storage.packed.engine import PackedEngine
 from objstore.storage.packed.local_reader import ReadOnlyLog
 from tests.support.object_server import SECRETS, ObjectNode
@@ -145,6 +147,35 @@ def test_a_proxy_that_does_not_know_of_a_conversion_reads_the_newest_form(tmp_pa
     unpacking = packing_node(tmp_path, is_packing=False)
     assert unpacking.put("/sdb1/0/a/c/o", b"a file again", X_Timestamp="1895238402.00000").status == 201
     assert local.respond(NODE, request).body == b"a file again"
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.skipif(not CachedFs.is_possible(), reason="Linux 5.12 or later, without a filter for openat2")
+def test_every_write_is_seen_at_once_across_merges_and_compactions(tmp_path, seed, monkeypatch):
+    monkeypatch.setattr(tail, "RECORDS_MAX", 7)
+    chance = random.Random(seed)
+    engine = PackedEngine(Devices(tmp_path, False), SECRETS, SystemClock(), lambda index: 0)
+    server = ObjectNode(tmp_path, engine=engine)
+    local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
+    for step in range(80):
+        path, stamp = f"/0/a/c/{chance.randrange(4)}", f"{1895238400 + step}.00000"
+        change = chance.choice(["small", "small", "large", "POST", "DELETE", "compact"]) if step else "small"
+        if change == "compact":
+            engine.drive("sdb1", 0).log.seal()
+            while engine.maintain("sdb1", 0):
+                pass
+        elif change in ("POST", "DELETE"):
+            server.call(change, f"/sdb1{path}", {"X-Timestamp": stamp, "X-Object-Meta-Step": str(step)})
+        else:
+            size = 100 if change == "small" else BODY_BYTES_AT_MOST + 1
+            assert server.put(f"/sdb1{path}", chance.randbytes(size), X_Timestamp=stamp).status == 201
+        for method in ("HEAD", "GET"):
+            found = local.respond(NODE, BackendRequest(method, path, []))
+            asked = server.call(method, f"/sdb1{path}", {})
+            if asked.status == 200 and len(asked.body) <= BODY_BYTES_AT_MOST:
+                assert (found.head.headers, found.body) == (asked.headers, asked.body)
+            else:
+                assert found is None
 
 
 def test_a_drive_that_becomes_stale_while_its_log_is_opened_does_not_count(tmp_path, local, monkeypatch):
