@@ -121,6 +121,7 @@ class Cluster:
         consistency: str = "",
         reads_drives: bool = False,
         combines_daemons: bool = False,
+        engine: str = "",
     ) -> None:
         """Stores the options.
 
@@ -129,13 +130,14 @@ class Cluster:
         to the object servers, as if each node were a separate machine, so that their faults are visible.
         combines_daemons: Whether the daemons of all nodes share a process, as in a new cluster. Otherwise freezing or
         killing a node leaves the daemons of the others alone.
+        engine: "files" for tests that rely on Swift's layout, or "" for the default of a new cluster.
         """
         self.directory = ClusterDirectory(directory.resolve())
         self._arguments: list[object] = ["--nodes", nodes, "--replicas", replicas, "--part-power", part_power]
         self._arguments += ["--proxy-workers", proxy_workers]
         for policy in policies:
             self._arguments += ["--policy", policy]
-        self._arguments += options
+        self._arguments += [*options, *(["--engine", engine] if engine else [])]
         self.within = tuple(within)
         self.program = program
         self._consistency = consistency
