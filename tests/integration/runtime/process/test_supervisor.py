@@ -11,6 +11,7 @@ import pytest
 
 from objstore.runtime.net.listen import listen
 from objstore.runtime.process.control import NotRunning, send_command
+from tests.support.ports import PortBlock
 
 PATIENCE_S = 15.0
 
@@ -33,18 +34,11 @@ def is_alive(pid):
         return False
 
 
-def free_ports(count):
-    socks = [listen(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [sock.getsockname()[1] for sock in socks]
-    for sock in socks:
-        sock.close()
-    return ports
-
-
 class Supervised:
     def __init__(self, directory):
         self.directory = directory
-        self.web, self.store = free_ports(2)
+        self._ports = PortBlock()
+        self.web, self.store = self._ports.first, self._ports.first + 1
         (directory / "ports").write_text(f"{self.web} {self.store}")
         (directory / "setting").write_text("old")
         self.process = None
@@ -84,6 +78,7 @@ class Supervised:
                 self.process.kill()
             self.process.wait()
             self.output.close()
+        self._ports.release()
 
 
 @pytest.fixture
