@@ -36,6 +36,6 @@ def run(site, scratch, operation, seeds):
 
 
 @pytest.mark.parametrize("operation", OPERATIONS, ids=lambda each: each.__name__)
-@pytest.mark.parametrize("seeds", [range(14), pytest.param(range(14, 600), marks=pytest.mark.long)], ids=str)
+@pytest.mark.parametrize("seeds", [range(8), pytest.param(range(8, 600), marks=pytest.mark.long)], ids=str)
 def test_effects_agree_with_the_reference(site, scratch, operation, seeds):
     assert set(run(site, scratch, operation, seeds)) == {True, False}

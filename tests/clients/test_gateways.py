@@ -140,6 +140,7 @@ def signed(cluster, endpoint, source, method, target, body=b"", headers=None):
     return endpoint.request(source, method, target, named, body)
 
 
+@pytest.mark.long_except("nginx")
 def test_boto3_works_through_the_recipe(cluster, gateway):
     environ = {**s3.environ(cluster), "AWS_ENDPOINT_URL": gateway.url, "AWS_CA_BUNDLE": gateway.ca_file}
     script = Path(__file__).with_name("with_boto3_behind_gateway.py")

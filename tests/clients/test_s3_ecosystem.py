@@ -41,6 +41,7 @@ def test_boto3_presigns_with_version_2_in_us_east_1(cluster):
     Command(tools.python_with("s3"), s3.environ(cluster)).output([str(HERE / "with_signature_v2.py"), "urls"])
 
 
+@pytest.mark.long
 def test_boto3_signs_headers_with_version_2_where_that_is_allowed(tmp_path):
     cluster = Cluster(tmp_path / "cluster", nodes=1, replicas=1)
     cluster.configure("filter:s3api", "allow_signature_v2", "yes")

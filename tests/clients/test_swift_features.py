@@ -106,6 +106,7 @@ def test_swift_deletes_a_container_in_bulk(swift, cluster, tmp_path, name):
     assert names(cluster, name) == 404
 
 
+@pytest.mark.long
 def test_a_temporary_url_made_by_swift_serves_curl(swift, curl, cluster, name, source, tmp_path):
     swift(["post", "--meta", f"Temp-URL-Key:{KEY}"])
     swift(["--quiet", "upload", name, str(source), "--object-name", "o"])

@@ -49,6 +49,7 @@ def settled(one, two, count):
     until(is_settled, f"both clusters list the same {count} objects", PATIENCE_S, poll_s=0.2)
 
 
+@pytest.mark.long
 def test_both_come_to_hold_the_same_through_a_crash_of_each(tmp_path):
     one, two = pair(tmp_path, nodes=1)
     with one, two:

@@ -93,6 +93,7 @@ def test_a_foreign_drive_is_left_untouched_and_an_empty_one_is_taken(cluster, fo
     assert len(DriveObjects(drive).bodies()) == 2
 
 
+@pytest.mark.long
 def test_drive_add_refuses_a_drive_that_is_in_use_or_foreign(cluster, foreign_drive):
     root, drives = cluster.directory.root, cluster.device_path("n1").parent
     shutil.copytree(cluster.device_path("n2"), drives / "of-n2")

@@ -147,6 +147,7 @@ def whole(clusters):
     until(lambda: time.monotonic() - back > SUPPRESSION_S * 1.5, "all nodes are trusted again")
 
 
+@pytest.mark.long
 def test_reads_and_writes_go_on_with_one_node_of_three_killed(whole):
     site = whole(3)
     site.must((201, 202), "PUT", "/killed")

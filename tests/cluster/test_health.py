@@ -47,6 +47,7 @@ def test_the_verdict_follows_the_nodes_that_answer(cluster):
     until(lambda: copies(status(cluster)[1]) == [], "every copy answers again")
 
 
+@pytest.mark.long
 def test_doctor_and_recon_agree_that_all_servers_answer(cluster, capsys):
     _, output, _ = objstore("doctor", cluster.directory.root, "--json")
     wrong = {finding["what"] for finding in json.loads(output)["findings"]}

@@ -78,6 +78,7 @@ def test_an_anonymous_path_style_read_reaches_s3_past_domain_remap(cluster):
     assert "x-amz-request-id" not in {name.lower() for name, _ in remapped.headers}
 
 
+@pytest.mark.long
 def test_rates_of_devices_change_while_the_server_runs(cluster):
     for _ in range(5):
         assert cluster.request("GET", "/c/o")[0] == 200

@@ -110,6 +110,7 @@ def test_a_proxy_is_no_console(cluster):
     assert code == 1 and error.startswith(f"objstore: {cluster.endpoint}: not an objstore console")
 
 
+@pytest.mark.long
 def test_a_drive_is_added_drained_and_removed_by_the_same_plan(cluster, run):
     words = ("DIR", "n1", "d2", "--plan")
     here = [cluster.directory.root if word == "DIR" else word for word in words]
@@ -124,6 +125,7 @@ def test_a_drive_is_added_drained_and_removed_by_the_same_plan(cluster, run):
     assert f'author="{BOSS}" did="drive drain n1 d2"' in log(cluster)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "words",
     [

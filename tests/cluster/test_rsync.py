@@ -139,6 +139,7 @@ def test_a_link_that_is_brought_leads_nowhere(cluster, source):
     assert not (target / "bbb" / "passwd").exists()
 
 
+@pytest.mark.long
 def test_rsync_is_started_again_and_ends_with_the_others(cluster):
     (pid,) = cluster.pids(role="rsync")
     os.kill(pid, signal.SIGKILL)

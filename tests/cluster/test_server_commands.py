@@ -101,6 +101,7 @@ def test_no_request_is_dropped_while_it_reloads(cluster, unit):
     assert set(results) == {200}
 
 
+@pytest.mark.long
 def test_a_request_in_progress_ends_before_its_worker_does(cluster, unit):
     assert unit.heard() == "READY=1"
     host, port = cluster.endpoint.removeprefix("http://").split(":")
@@ -154,6 +155,7 @@ def test_a_conf_d_directory_is_one_file(cluster, tmp_path):
         unit.close()
 
 
+@pytest.mark.long
 def test_a_proxy_without_its_rings_is_refused(cluster, tmp_path):
     (cluster.directory.etc / "object.ring.gz").unlink()
     unit = Unit("proxy", cluster.directory.proxy_conf, tmp_path)

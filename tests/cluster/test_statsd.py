@@ -8,6 +8,7 @@ from tests.support.statsd import statsd_server
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.long
 def test_servers_and_daemons_tell_what_they_do(tmp_path):
     with statsd_server() as server:
         cluster = Cluster(tmp_path / "c", nodes=1, replicas=1).init()

@@ -93,6 +93,7 @@ def test_a_moved_directory_still_starts(cluster, tmp_path):
         assert moved.request("HEAD", "/photos")[0] == 204
 
 
+@pytest.mark.long
 def test_a_worker_that_dies_is_restarted_and_said_so(cluster):
     cluster.start()
     (pid,) = cluster.pids("n1", "object-server")
@@ -102,6 +103,7 @@ def test_a_worker_that_dies_is_restarted_and_said_so(cluster):
     assert f"object-server n1: pid {pid} died" in cluster.logs()
 
 
+@pytest.mark.long
 def test_no_process_outlives_a_supervisor_killed_with_9(cluster):
     cluster.start()
     pids = cluster.pids()
@@ -212,6 +214,7 @@ def test_wrong_secrets_are_refused_beside_a_hung_drive(cluster):
     assert "these secrets do not match the data in" in line and "/n2/d1: " in line
 
 
+@pytest.mark.long_except("garbage")
 @pytest.mark.parametrize("damage", [b"", b"not a ring", None], ids=["empty", "garbage", "missing"])
 def test_a_ring_that_cannot_be_read_is_refused(cluster, damage):
     ring = cluster.init().directory.etc / "object.ring.gz"
@@ -304,6 +307,7 @@ def test_policies_and_fractional_counts_of_nodes(tmp_path):
         assert cluster.request("HEAD", "/tins")[1]["x-storage-policy"] == "tin"
 
 
+@pytest.mark.long
 def test_tls_by_cert_file_and_key_file(cluster, tmp_path):
     openssl = programs({"openssl": "openssl", "curl": "curl"})["openssl"]
     subprocess.run(
@@ -327,6 +331,7 @@ def test_a_certificate_that_is_not_there_is_a_problem(cluster):
     assert "key_file = '': expected a file, because cert_file is set" in "\n".join(lines)
 
 
+@pytest.mark.long
 def test_the_printed_access_key_signs_and_ends_when_it_is_revoked(cluster):
     cluster.start()
     (key_id,) = re.findall(r"^  access key (\S+)$", cluster.output(), re.M)

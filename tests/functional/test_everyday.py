@@ -171,6 +171,7 @@ def test_segments_of_what_is_replaced_go_and_those_of_others_stay(commands, owne
     assert owner.get(bucket, "big").body == (tmp_path / "big").read_bytes()
 
 
+@pytest.mark.long
 def test_a_copy_of_a_large_object_outlives_its_source(commands, owner, bucket, tmp_path):
     file = random_file(tmp_path / "big", 2 * SEGMENT)
     commands.ok("cp", file, f"objstore:{bucket}/big", "--segment-size", SEGMENT)
@@ -220,6 +221,7 @@ def test_small_segments_are_fetched_again_from_where_they_broke(commands, throug
     assert (tmp_path / "back").read_bytes() == file.read_bytes()
 
 
+@pytest.mark.long
 def test_a_version_of_a_large_object_can_still_be_read(commands, owner, bucket, tmp_path):
     assert owner.post(bucket, headers={"X-Versions-Enabled": "true"}).status == 204
     file = random_file(tmp_path / "big", 2 * SEGMENT)

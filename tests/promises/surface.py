@@ -242,7 +242,8 @@ def _routes() -> Iterator[tuple[str, Offer]]:
 def _variables() -> Iterator[tuple[str, Offer]]:
     """Of the environment."""
     for path in (ROOT / "objstore").rglob("*.py"):
-        for node in ast.walk(ast.parse(path.read_text())):
+        text = path.read_text()
+        for node in ast.walk(ast.parse(text)) if _VARIABLE.search(text) else ():
             if isinstance(node, ast.Constant) and isinstance(node.value, str) and _VARIABLE.fullmatch(node.value):
                 yield f"variable {node.value}", Offer()
     for path in (ROOT / "bin").iterdir():

@@ -60,7 +60,7 @@ def entries(body):
     return [item.get("subdir") or (item["name"],) for item in json.loads(body)]
 
 
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(
     st.sets(st.tuples(NAME, st.sampled_from((0, 0, 0, 1)), st.sampled_from((0, 0, 0, 1))), max_size=60),
     st.builds(

@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 RECORDED = """
 import pytest
 from tests.s3.differences import minio_differs
@@ -23,9 +25,11 @@ def outcomes(tmp_path, *options):
     return dict(re.findall(r"test_refusal\[(\d+)\] ([A-Z]+)", done.stdout))
 
 
+@pytest.mark.long
 def test_against_minio_only_the_recorded_failure_is_expected(tmp_path):
     assert outcomes(tmp_path, "--s3-peer=minio") == {"200": "XFAIL", "400": "FAILED", "500": "FAILED", "501": "FAILED"}
 
 
+@pytest.mark.long
 def test_against_other_stores_a_record_excuses_nothing(tmp_path):
     assert outcomes(tmp_path) == {"200": "FAILED", "400": "PASSED", "500": "FAILED", "501": "FAILED"}

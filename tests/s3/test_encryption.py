@@ -56,6 +56,7 @@ def test_objects_and_ranges_are_read_back_with_their_encryption(main, key, mode)
     assert main.get(key, {**keys, "if-none-match": etag}).status == 304
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("source", "target"), list(itertools.product(MODES, MODES)))
 @case_needs_tls
 @minio_differs(
@@ -94,6 +95,7 @@ def test_a_multipart_object_is_read_across_its_parts(main, key, mode):
     assert main.get(key, keys, partNumber=2).body == BODY
 
 
+@pytest.mark.long_except("sse-s3")
 @pytest.mark.parametrize("mode", MODES)
 @case_needs_tls
 def test_a_version_keeps_its_encryption(main, empty_bucket, mode):

@@ -105,7 +105,7 @@ def passes(*arguments):
 
 
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
-    assert "2 seeds, 0 failed" in passes("--seeds", "1..2")
+    assert "1 seeds, 0 failed" in passes("--seeds", "1..1")
 
 
 def test_the_cluster_heals_on_the_packed_engine_which_merges_and_compacts_meanwhile():
@@ -134,6 +134,7 @@ def test_mutations_of_write_batches_and_of_the_packed_engine_are_noticed(mutatio
     assert_noticed(mutation, *PACKED_CAUGHT_BY[mutation], "--engine", "packed")
 
 
+@pytest.mark.long
 def test_the_cluster_heals_on_the_memory_engine():
     assert "1 seeds, 0 failed" in passes("--engine", "memory", "--seeds", "1..1")
 
@@ -152,7 +153,7 @@ def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
 
 @pytest.mark.long
 def test_after_all_faults_everything_is_there_in_many_more_runs():
-    assert "248 seeds, 0 failed" in passes("--seeds", "3..250", "--jobs", "2")
+    assert "249 seeds, 0 failed" in passes("--seeds", "2..250", "--jobs", "2")
 
 
 @pytest.mark.long
@@ -263,7 +264,7 @@ def test_what_clients_heard_gives_away_that_the_oldest_wins():
     assert found.returncode == 1 and "c/o1: an object older than an acknowledged write: #" in found.stdout
 
 
-@pytest.mark.long_except("oldest wins")
+@pytest.mark.long
 @pytest.mark.parametrize("mutation", CAUGHT_BY)
 def test_what_is_broken_on_purpose_is_noticed(mutation):
     assert_noticed(mutation, *CAUGHT_BY[mutation])

@@ -5,6 +5,8 @@ import re
 from functools import cache
 from pathlib import Path
 
+from tests.support.sources import statements, tree_of
+
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "objstore"
 
@@ -53,7 +55,7 @@ assert MODULES, "no modules found: the test would check nothing"
 @cache
 def imports(path: Path) -> list[str]:
     found = []
-    for node in ast.walk(ast.parse(path.read_text())):
+    for node in statements([tree_of(path)]):
         if isinstance(node, ast.Import):
             found += [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
@@ -128,8 +130,8 @@ def test_no_module_outside_storage_spells_the_names_of_the_file_engine():
         (relative(path), node.value)
         for path in MODULES
         if not relative(path).startswith(("storage/", "compatibility/"))
-        if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", text := path.read_text())
-        for node in ast.walk(ast.parse(text))
+        if re.search(r"""hashes\.[pi*]|\.(data|meta|ts)["']|objects\S*/\*|\.lock-""", path.read_text())
+        for node in ast.walk(tree_of(path))
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and "\n" not in node.value
         if FILE_LAYOUT.search(node.value)
     }
@@ -154,7 +156,7 @@ def test_trust_settings_become_tls_contexts_in_one_module():
 
 
 def test_every_module_says_what_it_is_for():
-    silent = [relative(path) for path in MODULES if not ast.get_docstring(ast.parse(path.read_text()))]
+    silent = [relative(path) for path in MODULES if not ast.get_docstring(tree_of(path))]
     assert not silent, f"no module docstring: {silent}"
 
 

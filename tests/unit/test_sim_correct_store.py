@@ -86,6 +86,7 @@ def conversation(seed):
         yield Operation(number, "p", request.verb, request.path, sent_s, condition=request.condition, **told)
 
 
+@pytest.mark.long_except("0")
 @pytest.mark.parametrize("first", range(0, 200, 100))
 def test_a_correct_store_is_never_accused(first):
     for seed in range(first, first + 100):

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.sources import statements, tree_of
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -16,11 +18,11 @@ def modules():
     """Returns the syntax tree of each module, by the parts of its path."""
     paths = sorted((ROOT / "objstore").rglob("*.py"))
     assert paths
-    return {path.relative_to(ROOT).with_suffix("").parts: ast.parse(path.read_text()) for path in paths}
+    return {path.relative_to(ROOT).with_suffix("").parts: tree_of(path) for path in paths}
 
 
 def imported_modules(tree):
-    for node in ast.walk(tree):
+    for node in statements([tree]):
         if isinstance(node, ast.ImportFrom):
             package = tuple(node.module.split("."))
             for alias in node.names:

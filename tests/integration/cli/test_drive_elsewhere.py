@@ -44,6 +44,7 @@ def test_a_drive_of_another_node_is_added_and_its_directory_made_there(nodes):
     assert "127.0.0.2 d2" in drives(second) and drives(second) == drives(third)
 
 
+@pytest.mark.long
 def test_only_a_plan_makes_nothing_there(nodes):
     _, second, third, run = nodes
     code, output, _ = run(third, "drive", "add", "n2", "d2", "--plan")
@@ -75,6 +76,7 @@ def test_no_name_leads_out_of_the_drives_of_a_node(nodes):
     assert sorted(path.name for path in home(second, 2).iterdir()) == ["d1"]
 
 
+@pytest.mark.long
 def test_a_drive_that_is_no_mount_where_all_are_is_refused(nodes):
     _, second, third, run = nodes
     for conf in (second.etc / "n2").glob("*.conf"):
@@ -84,6 +86,7 @@ def test_a_drive_that_is_no_mount_where_all_are_is_refused(nodes):
     assert not (home(second, 2) / "d2").exists()
 
 
+@pytest.mark.long
 def test_a_drained_drive_of_another_node_leaves_when_that_node_has_counted_nothing_on_it(nodes):
     first, second, third, run = nodes
     assert run(third, "drive", "add", "n2", "d2", "--yes", "--weight", "5")[0] == 0
@@ -109,6 +112,7 @@ def look(node, name, held):
     return client.inspect_drives(client.members.named(name), held, "")
 
 
+@pytest.mark.long
 def test_a_drive_of_another_node_is_replaced(nodes):
     _, second, third, run = nodes
     assert run(third, "drive", "replace", "n2", "d1", "d7", "--lost", "--yes")[0] == 0
@@ -141,6 +145,7 @@ def test_what_a_node_says_of_its_drives_is_looked_at_before_it_is_believed(answe
         inspection_of(Fields(answer, "answer"))
 
 
+@pytest.mark.long
 def test_weights_follow_the_way_of_the_cluster(nodes):
     first, second, _, _ = nodes
     assert read(second.etc).weights_by_size

@@ -220,6 +220,7 @@ def test_a_machine_that_comes_too_late_is_told_to_get_another_token_and_goes_on_
     assert key_of(agents.nodes[3]) == key_of(agents.nodes[0])
 
 
+@pytest.mark.long
 def test_a_token_that_was_not_needed_is_not_used_up(agents):
     fourth, token = Joining(agents), agents.new_token()
     assert "no token is needed" in fourth.run(token)

@@ -50,6 +50,7 @@ def check(agents, holder, follower):
     assert ClusterKeyStore(holder.etc, Fs()).current == ClusterKeyStore(follower.etc, Fs()).current
 
 
+@pytest.mark.long
 @every
 def test_a_hand_over_that_is_cut_off_anywhere_is_ended_by_asking_again(agents, stride):
     first, second = agents.nodes

@@ -194,6 +194,7 @@ def test_a_shard_that_is_being_shrunk_is_listed_with_its_acceptor(site):
     assert site.names() == ["a2", *NAMES[1:]]
 
 
+@pytest.mark.long_except("strong")
 @BOTH
 def test_a_listing_that_needs_a_lost_shard_is_503_and_the_container_is_not_deleted(site):
     sharding = sharded(site)
@@ -226,6 +227,7 @@ def test_servers_without_tombstone_listings_are_read_as_swift_reads_them(site, m
 # Updates and counts
 
 
+@pytest.mark.long_except("strong")
 @BOTH
 def test_rows_go_to_their_shards_and_the_counts_follow(site):
     sharding = sharded(site)
@@ -280,6 +282,7 @@ def test_rows_in_the_root_are_listed_and_leave_it_once_a_majority_of_the_shard_h
 # Deletion
 
 
+@pytest.mark.long_except("strong")
 @BOTH
 def test_a_container_is_deleted_only_when_its_shards_are_empty_whatever_the_root_has_counted(site):
     sharding = site.sharding().begin().finish()

@@ -87,6 +87,7 @@ CHANGES = {
 }
 
 
+@pytest.mark.long_except("a deletion")
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
 def test_what_has_changed_is_brought_to_the_others_and_nothing_else_is_asked(containers, nodes, change):
     change(containers.broker(0, "c0"))

@@ -74,6 +74,7 @@ def test_files_with_keys_are_for_their_owner_only(agents):
         assert stat.S_IMODE((second.etc / name).stat().st_mode) == 0o600, name
 
 
+@pytest.mark.long
 def test_a_third_node_is_brought_to_the_second_with_the_next_round(agents):
     first, second = agents.first(), agents.join("z2")
     agents.join("z3")
@@ -324,6 +325,7 @@ def test_a_ring_that_was_cut_or_lost_is_brought_again(agents):
     assert second.ring() == first.ring() and second.ring("account") == first.ring("account")
 
 
+@pytest.mark.long
 def test_a_round_says_whether_there_is_news_for_those_it_asked_first(agents):
     first, second = agents.first(), agents.join("z2")
     first.round()
@@ -334,6 +336,7 @@ def test_a_round_says_whether_there_is_news_for_those_it_asked_first(agents):
     assert [agents.blocking(first.agent.round) for _ in range(2)] == [True, False]
 
 
+@pytest.mark.long
 def test_every_node_hears_how_the_others_are(agents):
     first, second = agents.first(), agents.join("z2")
     third = agents.join("z3")
@@ -348,6 +351,7 @@ def test_every_node_hears_how_the_others_are(agents):
 # Changing the ring coordinator
 
 
+@pytest.mark.long
 def test_the_builders_are_handed_over_and_the_old_holder_refuses_changes(agents):
     first, second = agents.first(), agents.join("z2")
     text = agents.blocking(lambda: second.client().take_over(is_lost=False))

@@ -82,6 +82,7 @@ def test_a_row_that_a_majority_has_is_enough(nodes, proxy, primaries, write, sta
     assert len(asked) == 3
 
 
+@pytest.mark.long_except("PUT", "DELETE")
 @EACH
 def test_what_a_listing_might_miss_is_not_acknowledged(nodes, proxy, primaries, write, status):
     prepare(proxy, write)

@@ -499,6 +499,7 @@ def test_every_pax_header_of_a_member_is_checked_once(first):
         next(members(archive(1025), "tar"))
 
 
+@pytest.mark.long
 def test_memory_stays_flat_over_many_members():
     archive = io.BytesIO(tar(*((f"c/{number}", b"") for number in range(5000))))
     tracemalloc.start()
