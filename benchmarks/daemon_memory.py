@@ -55,13 +55,13 @@ def _measure(cluster: Cluster, passes: int, object_count: int, stdout: TextIO) -
         if number < 10:
             cluster.ask("PUT", container, token)
         cluster.ask("PUT", f"{container}/o{number}", token, b"x" * 1000)
-    processes = [process for process in cluster.processes() if process.role == "daemons"]
+    pids = cluster.pids(role="daemons")
     _wait_for_passes(cluster, _least(cluster) + _WARM_PASSES)
-    before = [pss_mb(process.pid) for process in processes]
+    before = [pss_mb(pid) for pid in pids]
     _wait_for_passes(cluster, _least(cluster) + passes)
-    after = [pss_mb(process.pid) for process in processes]
-    for process, first, last in zip(processes, before, after, strict=True):
-        print(f"{process.node}: {first:.1f} MB, {passes} passes later {last:.1f} MB", file=stdout)
+    after = [pss_mb(pid) for pid in pids]
+    for pid, first, last in zip(pids, before, after, strict=True):
+        print(f"pid {pid}: {first:.1f} MB, {passes} passes later {last:.1f} MB", file=stdout)
     return 0 if sum(after) <= sum(before) * BUDGET else 1
 
 

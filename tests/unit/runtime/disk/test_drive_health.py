@@ -82,6 +82,18 @@ def test_a_hung_drive_is_taken_out_and_comes_back_while_the_others_serve(node):
     assert node.threads.read_short("a", node.call, "a") == "a"
 
 
+def test_a_process_of_several_nodes_reports_a_drive_to_its_own_node(node):
+    own, other = node.root / "own", node.root / "other"
+    for directory, root in ((own, node.root), (other, node.root / "elsewhere")):
+        directory.mkdir()
+        node.drives.report_to(directory, str(root))
+    node.errors = {"a": errno.EIO}
+    with pytest.raises(OSError):
+        node.threads.run("a", node.call, "a")
+    until(lambda: set(failed_drives.read(own)) == {"a"})
+    assert not failed_drives.read(other) and not failed_drives.read(node.root / "cache")
+
+
 def test_a_started_write_is_awaited_and_a_refused_one_never_runs(node):
     node.hung, written = {"a"}, []
     started = node.threads.start("a", lambda: written.append(node.call("a")))
