@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
+from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import BadRequest, UnknownPolicy
@@ -27,6 +28,7 @@ from objstore.wire.expiry_queue import ExpiryQueue
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
 from objstore.wire.request import POLICY_INDEX
 
+T = TypeVar("T")
 _USER_METADATA = ("HTTP_X_OBJECT_META_", "HTTP_X_OBJECT_TRANSIENT_SYSMETA_")
 _METADATA = (*_USER_METADATA, "HTTP_X_OBJECT_SYSMETA_")
 _METADATA_NAMES = tuple(map(header_name, _METADATA))
@@ -68,12 +70,20 @@ class ObjectContext:
         """Returns the header that marks this replica as stale, or {} if it is in sync.
 
         The caller must call it before reading the object. A replica that becomes in sync in between must not vouch for
-        the earlier read.
+        the earlier read. read_vouched() also covers a replica that becomes stale in between.
         """
         is_in_sync = self.threads.read_short(
             address.device, self.votes[address.policy_index].has, address.device, address.partition
         )
         return {} if is_in_sync else STALE_HEADERS
+
+    def read_vouched(self, address: ObjectAddress, read: Callable[[ObjectAddress], T]) -> tuple[dict[str, str], T]:
+        """Returns sync_headers() and the result of a read. The replica counts only if it is in sync before and after.
+
+        Another thread may find in between that the drive has lost records, and the read then sees what is left.
+        """
+        before, result = self.sync_headers(address), read(address)
+        return before or self.sync_headers(address), result
 
     def stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
         """Returns sync_headers() and the object with its body closed, in one call to the drive. Raises the errors of
@@ -81,7 +91,7 @@ class ObjectContext:
         return self.threads.read_short(address.device, self._stat, address)
 
     def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        vote, stored = self.sync_headers(address), self.engine(address).open(address)
+        vote, stored = self.read_vouched(address, self.engine(address).open)
         if not isinstance(stored, Absent):
             stored.close()
         return vote, stored

@@ -69,6 +69,7 @@ class PromiseHandler:
                 *observed_timestamps(request.header),
             )
             own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
+            own |= context.sync_headers(address)  # The drive may have turned out to lack records meanwhile.
         return Response(HTTPStatus.NO_CONTENT, own)
 
     def _query(self, address: ObjectAddress) -> Response:

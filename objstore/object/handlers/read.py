@@ -51,8 +51,7 @@ class ReadHandler:
     def _read(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
         """Opens the object and builds the response. All of it runs in a thread of the drive, so a small object costs
         one thread switch."""
-        sync_headers = self._context.sync_headers(address)
-        stored = self._context.engine(address).open(address)
+        sync_headers, stored = self._context.read_vouched(address, self._context.engine(address).open)
         if isinstance(stored, Absent):
             return sync_headers, plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp))
         try:

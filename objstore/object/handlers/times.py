@@ -57,7 +57,7 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
     """Returns the response to TIMES."""
     primaries = context.primaries(address)
     sync_headers, live = context.threads.read_short(
-        address.device, lambda: (context.sync_headers(address), context.engine(address).live(address))
+        address.device, context.read_vouched, address, context.engine(address).live
     )
     headers = sync_headers | primaries
     if live.timestamp is not None:
