@@ -46,11 +46,13 @@ class UnreportedRows:
 
         Raises OSError or DeviceUnavailable, in which case the markers stay.
         """
-        count = 0
+        # One scan serves all markers, because their processes had ended before it began.
+        marks = {mark.path: mark.since_ns for mark in intent_markers.abandoned(self.fs, self.layout, self.boot)}
+        since_ns = min((each for each in marks.values() if each is not None), default=None)
+        count = 0 if since_ns is None else sum(self._keep(*found) for found in self._since(since_ns))
         for mark in intent_markers.abandoned(self.fs, self.layout, self.boot):
-            if mark.since_ns is not None:
-                count += sum(self._keep(*found) for found in self._since(mark.since_ns))
-            self.fs.unlink(mark.path)
+            if (mark.path, mark.since_ns) in marks.items():
+                self.fs.unlink(mark.path)
         return count
 
     def _since(self, since_ns: int) -> Iterator[tuple[int, StoredPartition, str]]:
