@@ -11,13 +11,14 @@ import hashlib
 import os
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from string import Formatter
 from urllib.parse import quote, unquote_plus
 
 from objstore.core.errors import InvalidName
+from objstore.core.names import ClientPath
 from objstore.http.server.gateways import GATEWAY_ADDRESS
 from objstore.http.status import CLIENT_CLOSED_REQUEST
 from objstore.http.wsgi.environ import SOURCE, TRANSACTION_ID, Environ, ExchangeOutcome, client_path_of
@@ -58,6 +59,7 @@ _KEY_HEADERS = _CUSTOMER_KEYS | {"x-auth-key", "x-storage-pass", "x-container-sy
 _KEYS_BEGIN = ("x-account-meta-temp-url-key", "x-container-meta-temp-url-key")
 _URL_HEADERS = frozenset({"referer"})
 """A page that was opened through a signed URL sends that whole URL as the referrer of its links."""
+_SCALES = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 
 
 @dataclass(slots=True)
@@ -100,19 +102,16 @@ class RedactionPolicy:
 
 
 Field = Callable[[LoggedRequest, RedactionPolicy], "str | None"]
-"""Returns the text of a field."""
+"""Returns the text of a field. The text of a raw field is not yet quoted."""
 
 
 class LineTemplate:
-    """A compiled template. The constructor raises ValueError for an unknown field or form.
-
-    Every request is logged, so the expressions of all fields are compiled into one function. Only the tables of this
-    module contribute to its source, never the text of a template.
-    """
+    """A compiled template. The constructor raises ValueError for an unknown field or form."""
 
     def __init__(self, template: str, disclosure: RedactionPolicy) -> None:
         form: list[str] = []
-        expressions: list[str] = []
+        keys: list[tuple[int, str]] = []
+        fields: list[tuple[int, Field]] = []
         self._are_raw: list[bool] = []
         for literal, name, spec, conversion in Formatter().parse(template):
             form.append(literal.replace("%", "%%"))
@@ -120,21 +119,29 @@ class LineTemplate:
                 if spec or conversion:
                     raise ValueError(f"{{{name}}}: a field takes no format")
                 form.append("%s")
-                expression, is_raw = _field(name)
-                expressions.append(f"({expression}) or _ABSENT,")
+                field, is_raw = _field(name)
+                if name in _ENVIRON_FIELDS:
+                    keys.append((len(self._are_raw), _ENVIRON_FIELDS[name]))
+                else:
+                    fields.append((len(self._are_raw), field))
                 self._are_raw.append(is_raw)
         self._format = "".join(form)
-        self._texts: Callable[[LoggedRequest, Environ, ExchangeOutcome], tuple[str, ...]] = eval(
-            f"lambda exchange, environ, outcome: ({''.join(expressions)})", {**_NAMES, "disclosure": disclosure}
-        )
+        self._disclosure = disclosure
+        # Fields that only read the environ are fetched in one call. A permutation then restores the order.
+        self._keys = [key for _, key in keys]
+        self._fields = [field for _, field in fields]
+        places = [place for place, _ in (*keys, *fields)]
+        self._order = [places.index(place) for place in range(len(places))]
 
     def line(self, exchange: LoggedRequest) -> str:
-        texts = self._texts(exchange, exchange.environ, exchange.outcome)
+        disclosure = self._disclosure
+        found = [*map(exchange.environ.get, self._keys), *[field(exchange, disclosure) for field in self._fields]]
+        texts = [found[place] or _ABSENT for place in self._order]
         # Check all fields at once, because most lines need no quoting.
         joined = "\n".join(texts)
         if _NEED_NO_QUOTES(joined) is None or joined.count("\n") >= len(texts):
-            texts = tuple([_quoted(text) if raw else text for text, raw in zip(texts, self._are_raw, strict=True)])
-        return self._format % texts
+            texts = [_quoted(text) if raw else text for text, raw in zip(texts, self._are_raw, strict=True)]
+        return self._format % tuple(texts)
 
 
 def _quoted(text: str) -> str:
@@ -159,13 +166,11 @@ def without_secrets(target: str, disclosure: RedactionPolicy) -> str:
     return _PARAMETER.sub(cut, target)
 
 
-def _field(name: str) -> tuple[str, bool]:
-    """Returns a field's expression, and whether it is raw. The text of a raw field is untrusted and must be quoted."""
+def _field(name: str) -> tuple[Field, bool]:
+    """Returns (field, is_raw). The text of a raw field is untrusted and must be quoted."""
     base, _, form = name.partition(".")
     if base in _TIMES:
-        if form not in _TIME_FORMS:
-            raise ValueError(f"{{{name}}}: a time has the forms {', '.join(filter(None, _TIME_FORMS))}")
-        return _TIME_FORMS[form].format(_TIMES[base]), False
+        return _time_field(_TIMES[base], form, name), False
     plain = _RAW_FIELDS.get(base) or _OWN_FIELDS.get(base)
     if plain is None:
         known = sorted([*_RAW_FIELDS, *_OWN_FIELDS, *_TIMES])
@@ -173,8 +178,22 @@ def _field(name: str) -> tuple[str, bool]:
     if not form:
         return plain, base in _RAW_FIELDS
     if form == "anonymized":
-        return f"disclosure.anonymized(_quoted(({plain}) or _ABSENT))", False
+        return lambda exchange, disclosure: disclosure.anonymized(
+            _quoted(plain(exchange, disclosure) or _ABSENT)
+        ), False
     raise ValueError(f"{{{name}}}: {base} has only the form .anonymized")
+
+
+def _time_field(seconds_of: Callable[[LoggedRequest], float], form: str, name: str) -> Field:
+    if not form:
+        return lambda exchange, _: f"{seconds_of(exchange):.9f}"
+    if form in _SCALES:
+        scale = _SCALES[form]
+        return lambda exchange, _: str(int(seconds_of(exchange) * scale))
+    patterns = {"datetime": "%d/%b/%Y/%H/%M/%S", "iso8601": "%Y-%m-%dT%H:%M:%S", "asctime": "%a %b %e %H:%M:%S %Y"}
+    if form not in patterns:
+        raise ValueError(f"{{{name}}}: a time has the forms {', '.join([*patterns, *_SCALES])}")
+    return lambda exchange, _: _calendar(patterns[form], int(seconds_of(exchange)))
 
 
 @lru_cache(maxsize=4)
@@ -183,7 +202,29 @@ def _calendar(pattern: str, seconds: int) -> str:
     return quote(time.strftime(pattern, time.gmtime(seconds)), safe="/:-")
 
 
+def _header(key: str) -> Field:
+    return lambda exchange, _: exchange.environ.get(key)
+
+
+def _remote_addr(exchange: LoggedRequest, _: RedactionPolicy) -> str | None:
+    """Returns the peer of the connection, which differs from client_ip behind a trusted gateway."""
+    address: str | None = exchange.environ.get(GATEWAY_ADDRESS) or exchange.environ.get("REMOTE_ADDR")
+    return address
+
+
+def _status(exchange: LoggedRequest, _: RedactionPolicy) -> str:
+    outcome = exchange.outcome
+    return str(outcome.status if outcome.is_complete else CLIENT_CLOSED_REQUEST)
+
+
+def _auth_token(exchange: LoggedRequest, disclosure: RedactionPolicy) -> str:
+    token = exchange.environ.get("HTTP_X_AUTH_TOKEN") or exchange.environ.get("HTTP_X_STORAGE_TOKEN") or ""
+    return disclosure.shortened(token)
+
+
 def _headers(exchange: LoggedRequest, disclosure: RedactionPolicy) -> str:
+    if not disclosure.headers:
+        return _ABSENT
     lines = []
     for key, value in exchange.environ.items():
         name = key.removeprefix("HTTP_").replace("_", "-").lower()
@@ -199,67 +240,67 @@ def _headers(exchange: LoggedRequest, disclosure: RedactionPolicy) -> str:
     return "\n".join(lines)
 
 
+def _policy_index(exchange: LoggedRequest, _: RedactionPolicy) -> str | None:
+    return policy_index_of(exchange)
+
+
 def policy_index_of(exchange: LoggedRequest) -> str | None:
     """Returns the storage policy index of the response, or else of the request, as untrusted text."""
-    size = len(POLICY_INDEX)
     for name, value in exchange.headers:
-        if len(name) == size and name.lower() == POLICY_INDEX:
+        if len(name) == len(POLICY_INDEX) and name.lower() == POLICY_INDEX:
             return value
     return exchange.environ.get("HTTP_X_BACKEND_STORAGE_POLICY_INDEX")
 
 
-def _name(environ: Environ, part: str) -> str | None:
-    """Returns the quoted name of the account, container or object. `part` is a field of ClientPath."""
-    try:
-        text = getattr(client_path_of(environ), part, None)
-    except InvalidName:
-        return None
-    return text and quote(text, safe=_SAFE, errors="surrogateescape")
+def _name(part: Callable[[ClientPath], str | None]) -> Field:
+    def field(exchange: LoggedRequest, _: RedactionPolicy) -> str:
+        try:
+            path = client_path_of(exchange.environ)
+        except InvalidName:
+            return _ABSENT
+        text = part(path) if path is not None else None
+        return quote(text, safe=_SAFE, errors="surrogateescape") if text else _ABSENT
+
+    return field
 
 
-# The expressions of the fields. They may use `exchange`, its `environ` and `outcome`, `disclosure`, and _NAMES.
-
-_FUNCTIONS = (_calendar, _headers, _name, _quoted, os.getpid, policy_index_of, without_secrets)
-_NAMES = {"_ABSENT": _ABSENT, **{function.__name__: function for function in _FUNCTIONS}}
-_TIMES = {"start_time": "exchange.started_s", "end_time": "(exchange.started_s + outcome.elapsed_s)"}
-_TIME_FORMS = {
-    "": "format({}, '.9f')",
-    "datetime": "_calendar('%d/%b/%Y/%H/%M/%S', int({}))",
-    "iso8601": "_calendar('%Y-%m-%dT%H:%M:%S', int({}))",
-    "asctime": "_calendar('%a %b %e %H:%M:%S %Y', int({}))",
-    "s": "str(int({}))",
-    "ms": "str(int({} * 10**3))",
-    "us": "str(int({} * 10**6))",
-    "ns": "str(int({} * 10**9))",
+_TIMES: Mapping[str, Callable[[LoggedRequest], float]] = {
+    "start_time": lambda exchange: exchange.started_s,
+    "end_time": lambda exchange: exchange.started_s + exchange.outcome.elapsed_s,
 }
-_RAW_FIELDS = {
-    "client_ip": "environ.get('REMOTE_ADDR')",
-    # The peer of the connection differs from client_ip behind a trusted gateway.
-    "remote_addr": f"environ.get({GATEWAY_ADDRESS!r}) or environ.get('REMOTE_ADDR')",
-    "protocol": "environ.get('SERVER_PROTOCOL')",
-    "user_agent": "environ.get('HTTP_USER_AGENT')",
-    "client_etag": "environ.get('HTTP_ETAG')",
-    "transaction_id": f"environ.get({TRANSACTION_ID!r})",
-    "source": f"environ.get({SOURCE!r})",
-    "domain": "environ.get('HTTP_HOST')",
-    "method": "exchange.method",
-    "path": "without_secrets(exchange.target, disclosure)",
-    "referer": "(url := environ.get('HTTP_REFERER')) and without_secrets(url, disclosure)",
-    "auth_token": "(token := environ.get('HTTP_X_AUTH_TOKEN') or environ.get('HTTP_X_STORAGE_TOKEN')) "
-    "and disclosure.shortened(token)",
-    "headers": "disclosure.headers and _headers(exchange, disclosure)",
-    "log_info": f"','.join(environ.get({LOG_INFO!r}, ()))",
-    "policy_index": "policy_index_of(exchange)",
+
+_ENVIRON_FIELDS: Mapping[str, str] = {
+    "client_ip": "REMOTE_ADDR",
+    "protocol": "SERVER_PROTOCOL",
+    "user_agent": "HTTP_USER_AGENT",
+    "client_etag": "HTTP_ETAG",
+    "transaction_id": TRANSACTION_ID,
+    "source": SOURCE,
+    "domain": "HTTP_HOST",
 }
-_OWN_FIELDS = {
-    "status_int": f"str(outcome.status if outcome.is_complete else {CLIENT_CLOSED_REQUEST:d})",
-    "wire_status_int": "str(outcome.status)",
-    "bytes_recvd": "str(outcome.bytes_received or _ABSENT)",
-    "bytes_sent": "str(outcome.bytes_sent or _ABSENT)",
-    "request_time": "format(outcome.elapsed_s, '.4f')",
-    "ttfb": "format(outcome.first_byte_s, '.4f')",
-    "account": "_name(environ, 'account')",
-    "container": "_name(environ, 'container')",
-    "object": "_name(environ, 'obj')",
-    "pid": "str(getpid())",
+"""The raw fields that are read directly from the environ, with their keys."""
+
+_RAW_FIELDS: Mapping[str, Field] = {
+    **{name: _header(key) for name, key in _ENVIRON_FIELDS.items()},
+    "remote_addr": _remote_addr,
+    "method": lambda exchange, _: exchange.method,
+    "path": lambda exchange, disclosure: without_secrets(exchange.target, disclosure),
+    "referer": lambda exchange, disclosure: without_secrets(exchange.environ.get("HTTP_REFERER", ""), disclosure),
+    "auth_token": _auth_token,
+    "headers": _headers,
+    "log_info": lambda exchange, _: ",".join(exchange.environ.get(LOG_INFO, ())),
+    "policy_index": _policy_index,
+}
+
+_OWN_FIELDS: Mapping[str, Field] = {
+    "status_int": _status,
+    "wire_status_int": lambda exchange, _: str(exchange.outcome.status),
+    "bytes_recvd": lambda exchange, _: str(exchange.outcome.bytes_received or _ABSENT),
+    "bytes_sent": lambda exchange, _: str(exchange.outcome.bytes_sent or _ABSENT),
+    "request_time": lambda exchange, _: f"{exchange.outcome.elapsed_s:.4f}",
+    "ttfb": lambda exchange, _: f"{exchange.outcome.first_byte_s:.4f}",
+    "account": _name(lambda path: path.account),
+    "container": _name(lambda path: path.container),
+    "object": _name(lambda path: path.obj),
+    "pid": lambda exchange, _: str(os.getpid()),
 }
