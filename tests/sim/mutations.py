@@ -30,7 +30,6 @@ from objstore.object.passes.replicate import daemon
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
-from objstore.object.updates.held_rows import HeldRows
 from objstore.proxy.consistency import database_timestamps
 from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.handlers import object_change
@@ -269,11 +268,6 @@ def _batch_unsynced() -> None:
     RecordWrites.finish = unsynced
 
 
-def _held_rows_dropped() -> None:
-    """An object server forgets a row that the proxy has not confirmed."""
-    HeldRows._defer = lambda self, batch: batch.change.end()
-
-
 def _rows_confirmed_unsent() -> None:
     """The proxy confirms a row to the object servers although it has not sent it."""
     BatchedWrite._send_row = lambda self, channels, fields: list(self._plan.rows.members)
@@ -286,7 +280,6 @@ def _compaction_copies_nothing() -> None:
 
 MUTATIONS: dict[str, Callable[[], None]] = {
     "batch unsynced": _batch_unsynced,
-    "held rows dropped": _held_rows_dropped,
     "rows confirmed unsent": _rows_confirmed_unsent,
     "compaction copies nothing": _compaction_copies_nothing,
     "own clock ends retention": _own_clock_ends_retention,

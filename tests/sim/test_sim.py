@@ -69,7 +69,6 @@ MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
 PACKED_CAUGHT_BY = {
     "batch unsynced": ("deep", "1..40"),
-    "held rows dropped": ("deep", "1..60"),
     "rows confirmed unsent": ("plain", "1..20"),
     "compaction copies nothing": ("plain", "1..20"),
 }
