@@ -56,6 +56,8 @@ def make(program: Path, name: str, work: Path) -> None:
         cluster.configure(section, key, value, kind=kind)
     realms = everything.REALMS.format(*cluster.address)
     (cluster.directory.etc / "container-sync-realms.conf").write_text(realms)
+    # With two replicas, strong consistency would refuse the writes that are made while a node is down.
+    cluster.configure_cluster("objstore", "consistency", "available")
     packs = load_cluster(cluster.directory.etc).policies.default.has_packed_objects
     if packs:
         cluster.use_engine("")
