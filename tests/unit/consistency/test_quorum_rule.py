@@ -10,8 +10,13 @@ from objstore.consistency.quorum import required_replicas
 
 PACKAGE = Path(__file__).parents[3] / "objstore"
 HOME = "consistency/quorum.py"
-OTHER_HALVES = {"runtime/disk/drive_health.py", "cli/tools/drive_audit.py"}
-"""These modules count the drives of one node, and not the replicas of a partition."""
+OTHER_HALVES = {
+    "runtime/disk/drive_health.py",
+    "cli/tools/drive_audit.py",
+    "http/client/round_pacer.py",
+    "replication/databases/sender.py",
+}
+"""These modules count the drives of one node, batches or rows, and not the replicas of a partition."""
 COUNT = re.compile(r"\b(len|sum)\(|count(?!\()|replicas|primaries|nodes|members|successes|expected")
 TWO = re.compile(r"[/*] 2\b|\b2 \*|>> 1\b")
 
