@@ -10,7 +10,6 @@ import errno
 import os
 
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.green import release_hub
 from objstore.runtime.host.kernel import read_cached
 
 _OPENAT2 = 437
@@ -72,12 +71,19 @@ def pread_releasing_hub(fd: int, count: int, offset: int) -> bytes:
     try:
         if read_cached(fd, memoryview(buffer), offset) == count:
             return bytes(buffer)
-        release_hub()
+        _release_hub()
     except BlockingIOError:
-        release_hub()
+        _release_hub()
     except OSError:
         pass  # Not every file system has non-blocking reads, and any other error will recur.
     return os.pread(fd, count, offset)
+
+
+def _release_hub() -> None:
+    # Commands such as `objstore status` read packed logs too, and must start without loading eventlet.
+    from objstore.runtime.green import release_hub
+
+    release_hub()
 
 
 def is_local(path: str) -> bool:

@@ -200,7 +200,7 @@ def test_the_hub_is_released_before_a_record_is_read_from_the_disk(tmp_path, loc
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     releases = []
     monkeypatch.setattr(cached_fs, "read_cached", not_in_memory)
-    monkeypatch.setattr(cached_fs, "release_hub", lambda: releases.append("released"))
+    monkeypatch.setattr(cached_fs, "_release_hub", lambda: releases.append("released"))
     assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])).body == b"cold"
     assert releases == ["released"]
 
