@@ -83,7 +83,7 @@ def relay_results(tmp_path_factory):
     cluster = Cluster(
         tmp_path_factory.mktemp("relay") / "cluster",
         part_power=8, proxy_workers=2, policies=("gold:3", "ec21:3", "silver:2"),
-        consistency="available",
+        consistency="available", engine="files",
     )  # fmt: skip
     cluster.configure_cluster("swift-hash", "swift_hash_path_prefix", SECRETS["prefix"])
     cluster.configure_cluster("swift-hash", "swift_hash_path_suffix", SECRETS["suffix"])
