@@ -164,8 +164,8 @@ def _one_answer() -> None:
     """A read returns the first primary's response without a quorum."""
 
     class Hasty(object_quorum.ReadQuorum):
-        def __init__(self, count: int) -> None:
-            super().__init__(count)
+        def __init__(self, count: int, shared: int | None = None) -> None:
+            super().__init__(count, shared)
             self.majority = 1
 
     object_quorum.ReadQuorum = Hasty
