@@ -13,17 +13,33 @@ from pathlib import Path
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import IniFile, read_ini
 from objstore.config.server import networks
-from objstore.config.settings import Settings, boolean, choice, names, number, setting, text
+from objstore.config.settings import (
+    SettingProblem,
+    Settings,
+    SettingType,
+    boolean,
+    choice,
+    names,
+    number,
+    setting,
+    text,
+)
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import (
+    EC_TYPES,
+    ERASURE_CODING,
     FILE_ENGINE,
+    FRAGMENTS_MAX,
     LEGACY_INDEX,
     LEGACY_NAME,
     MEMORY_ENGINE,
     OFFERED_ENGINES,
     PACKED_ENGINE,
+    REPLICATION,
+    SEGMENT_SIZE,
     UNPACKING_ENGINE,
+    ErasureScheme,
     Policies,
     Policy,
 )
@@ -49,6 +65,12 @@ _ENGINES = {
     "egg:objstore#testing.memory": MEMORY_ENGINE,
 }
 _DEFAULT_LIMITS = Limits()
+_REQUIRED_EC_KEYS = ("ec_type", "ec_num_data_fragments", "ec_num_parity_fragments")
+_SEGMENT_SIZE_MAX = 64 * 1024 * 1024
+"""A proxy holds a few segments in memory for each transfer."""
+_FRAGMENTS = SettingType(
+    lambda value: number(1, FRAGMENTS_MAX - 1).parse(value) if value else 0, number(1, FRAGMENTS_MAX - 1).expected
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +125,11 @@ class PolicySettings(Settings):
 
     name: str = setting("", text, "The name that clients use in X-Storage-Policy: letters, digits and dashes.")
     aliases: tuple[str, ...] = setting("", names, "Other names for the same policy.")
-    policy_type: str = setting("replication", choice("replication", "erasure_coding"), "How redundancy is provided.")
+    policy_type: str = setting(
+        REPLICATION,
+        choice(REPLICATION, ERASURE_CODING),
+        "How redundancy is provided. Never change it, or an ec_ setting, once the policy has objects.",
+    )
     default: bool = setting(
         "no", boolean, "Use this policy for containers that request none. Exactly one policy is the default."
     )
@@ -121,6 +147,23 @@ class PolicySettings(Settings):
         dataclasses.replace(choice("", *OFFERED_ENGINES), expected="packed, files or nothing"),
         "The target of an unfinished conversion. `objstore engine` sets and removes it.",
         advanced=True,
+    )
+    ec_type: str = setting(
+        "",
+        dataclasses.replace(choice("", *EC_TYPES), expected=choice(*EC_TYPES).expected),
+        "The code of an erasure_coding policy.",
+    )
+    ec_num_data_fragments: int = setting("", _FRAGMENTS, "The number of fragments that are needed to read an object.")
+    ec_num_parity_fragments: int = setting(
+        "",
+        _FRAGMENTS,
+        "The number of additional fragments. The ring needs one replica for every fragment.",
+    )
+    ec_object_segment_size: int = setting(
+        str(SEGMENT_SIZE), number(1, _SEGMENT_SIZE_MAX), "The number of bytes of an object that are encoded together."
+    )
+    ec_duplication_factor: int = setting(
+        "1", number(1), "The number of copies of each fragment. Only 1 is supported.", advanced=True
     )
 
 
@@ -227,19 +270,13 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
         problems.append(ConfigProblem(str(ini.path), section, "", "", "[storage-policy:N], where N is a whole number"))
         return None
     pairs = _pairs(ini, section)
-    if pairs.get("policy_type", "").lower() == "erasure_coding":
-        problems.append(
-            ConfigProblem(
-                str(ini.path), section, "policy_type", "erasure_coding", "replication",
-                "this version does not support erasure coding",
-            )
-        )  # fmt: skip
-        return None
     settings, invalid = PolicySettings.from_pairs(pairs)
     problems += with_location(invalid, str(ini.path), section)
     index = int(match["index"])
     problems += [ConfigProblem(str(ini.path), section, *problem) for problem in _name_problems(settings, index)]
     engine = _ENGINES.get(settings.diskfile_module, FILE_ENGINE)
+    scheme, wrong = (None, []) if invalid else _scheme(settings, pairs)
+    problems += with_location(wrong, str(ini.path), section)
     return Policy(
         index,
         settings.name,
@@ -249,7 +286,31 @@ def _policy(ini: IniFile, section: str, problems: list[ConfigProblem]) -> Policy
         settings.policy_type,
         engine,
         settings.convert_to,
+        scheme,
     )
+
+
+def _scheme(settings: PolicySettings, pairs: dict[str, str]) -> tuple[ErasureScheme | None, list[SettingProblem]]:
+    """Returns the erasure coding scheme of a policy, if it has a valid one, and the problems of its ec_ settings."""
+    if settings.policy_type != ERASURE_CODING:
+        hint = f"it requires policy_type = {ERASURE_CODING}"
+        given = [key for key, value in pairs.items() if key.startswith("ec_") and value]
+        return None, [SettingProblem(key, pairs[key], "no such setting in a replicated policy", hint) for key in given]
+    problems = [
+        SettingProblem(key, "", PolicySettings.keys()[key].metadata["kind"].expected, "erasure coding requires it")
+        for key in _REQUIRED_EC_KEYS
+        if not getattr(settings, key)
+    ]
+    if settings.ec_duplication_factor != 1:
+        hint = "objstore does not support duplicated fragments; copy the objects with `objstore import`"
+        problems.append(SettingProblem("ec_duplication_factor", pairs["ec_duplication_factor"], "1", hint))
+    if problems:
+        return None, problems
+    counts = settings.ec_num_data_fragments, settings.ec_num_parity_fragments
+    try:
+        return ErasureScheme(*counts, settings.ec_type, settings.ec_object_segment_size), []
+    except ValueError as error:
+        return None, [SettingProblem("ec_num_parity_fragments", str(counts[1]), "a usable scheme", str(error))]
 
 
 def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str, str]]:

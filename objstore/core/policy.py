@@ -1,4 +1,4 @@
-"""Storage policies, which select an object ring and so the number of replicas.
+"""Storage policies, which select an object ring and a kind of redundancy: replicas or erasure coding.
 
 Servers store and exchange a policy's index, and only clients see its names. Names are case-insensitive, and index 0
 always exists. See doc/formats/names.md.
@@ -16,22 +16,73 @@ FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed",
 """The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
 OFFERED_ENGINES = (PACKED_ENGINE, FILE_ENGINE)
 """The engines that an operator can choose."""
+REPLICATION, ERASURE_CODING = "replication", "erasure_coding"
+"""The values of policy_type."""
+NEW_EC_TYPE = "isa_l_rs_cauchy"
+"""The code of new policies. Unlike isa_l_rs_vand, it can decode from every set of k fragments."""
+EC_TYPES = (
+    NEW_EC_TYPE,
+    "isa_l_rs_vand",
+    "isa_l_rs_vand_inv",
+    "liberasurecode_rs_vand",
+    "jerasure_rs_vand",
+    "jerasure_rs_cauchy",
+)
+"""The Reed-Solomon codes of liberasurecode. The quorum rule relies on any k fragments being enough to decode."""
+SEGMENT_SIZE = 1024 * 1024
+FRAGMENTS_MAX = 32
+"""The limit of liberasurecode for k + m."""
+_VANDERMONDE_PARITY_MAX = 4
+
+
+@dataclass(frozen=True, slots=True)
+class ErasureScheme:
+    """How a policy encodes objects: each segment becomes k data and m parity fragments, and any k restore it.
+
+    segment_size: The bytes of an object that are encoded together.
+    Raises ValueError if the code could not restore a segment from every set of k fragments.
+    """
+
+    data_fragments: int
+    parity_fragments: int
+    ec_type: str = NEW_EC_TYPE
+    segment_size: int = SEGMENT_SIZE
+
+    def __post_init__(self) -> None:
+        if min(self.data_fragments, self.parity_fragments) < 1:
+            raise ValueError(f"the scheme {self} needs at least one data fragment and one parity fragment")
+        if self.fragment_count > FRAGMENTS_MAX:
+            raise ValueError(f"the scheme {self} has {self.fragment_count} fragments; the limit is {FRAGMENTS_MAX}")
+        if self.ec_type == "isa_l_rs_vand" and self.parity_fragments > _VANDERMONDE_PARITY_MAX:
+            raise ValueError(
+                f"isa_l_rs_vand cannot decode every set of fragments of {self}; use {NEW_EC_TYPE} for more than "
+                f"{_VANDERMONDE_PARITY_MAX} parity fragments"
+            )
+
+    @property
+    def fragment_count(self) -> int:
+        """k + m, which is also the replica count of the policy's ring."""
+        return self.data_fragments + self.parity_fragments
+
+    def __str__(self) -> str:
+        return f"{self.data_fragments}+{self.parity_fragments}"
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """One [storage-policy:N] section. Only replication is supported; other types are rejected when settings are
-    read."""
+    """One [storage-policy:N] section."""
 
     index: int
     name: str
     aliases: tuple[str, ...] = ()
     is_default: bool = False
     is_deprecated: bool = False
-    policy_type: str = "replication"
+    policy_type: str = REPLICATION
     engine: str = FILE_ENGINE
     convert_to: str = ""
     """The engine to which the policy's objects are being converted, or ""."""
+    erasure: ErasureScheme | None = None
+    """The scheme if policy_type is erasure_coding, and None otherwise."""
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -98,7 +98,7 @@ def objstore(*arguments: object, environ: Mapping[str, str] | None = None) -> tu
 class Cluster:
     """A cluster in a directory. The `with` statement or start() starts it; init() only creates the directory.
 
-    nodes, replicas, part_power, proxy_workers, policies ("NAME[:REPLICAS]"): As for `objstore init`.
+    nodes, replicas, part_power, proxy_workers, policies ("gold:3", "cold:2+2:files"): As for `objstore init`.
     options: Additional flags for `objstore init`.
     has_console: Whether to start the browser console.
     within: A command prefix to run the cluster under, such as `ip netns exec …`.

@@ -17,7 +17,7 @@ from objstore.cluster.setup.drives import DriveError, prepare_drives
 from objstore.cluster.setup.first_node import AGENT_PORT, FirstNode
 from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan, check_plan, initialise
 from objstore.cluster.state.members import MembersError
-from objstore.core.policy import OFFERED_ENGINES
+from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
@@ -123,8 +123,9 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         type=_policy,
         action="append",
         default=[],
-        metavar="NAME[:REPLICAS[:ENGINE]]",
-        help="a storage policy; the first one named is the default (may be repeated)",
+        metavar="NAME[:SCHEME[:ENGINE]]",
+        help="a storage policy with a number of replicas, such as 3, or with erasure coding, such as 4+2; "
+        "the first one named is the default (may be repeated)",
     )
 
 
@@ -232,8 +233,10 @@ def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
 
 def _plan(arguments: argparse.Namespace, proxy_ip: str) -> InitPlan:
     policies = [
-        PolicyPlan(name, arguments.replicas if replicas is None else replicas, engine)
-        for name, replicas, engine in arguments.policy
+        PolicyPlan(name, scheme.fragment_count, engine, scheme)
+        if isinstance(scheme, ErasureScheme)
+        else PolicyPlan(name, arguments.replicas if scheme is None else scheme, engine)
+        for name, scheme, engine in arguments.policy
     ]
     return InitPlan(
         nodes=arguments.nodes,
@@ -262,9 +265,14 @@ def _port(text: str) -> int:
     return int(text)
 
 
-def _policy(text: str) -> tuple[str, float | None, str]:
+def _policy(text: str) -> tuple[str, float | ErasureScheme | None, str]:
     name, has_replicas, rest = text.partition(":")
     replicas, has_engine, engine = rest.partition(":")
     if has_engine and engine not in OFFERED_ENGINES:
         raise argparse.ArgumentTypeError(f"{text}: expected one of the engines {', '.join(OFFERED_ENGINES)}")
+    if counts := re.fullmatch(r"([0-9]{1,3})\+([0-9]{1,3})", replicas):
+        try:
+            return name, ErasureScheme(int(counts[1]), int(counts[2])), engine
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(f"{text}: {error}") from None
     return name, float(replicas) if has_replicas else None, engine

@@ -87,5 +87,8 @@ def _members(applicants: Sequence[Applicant], rsync_port: int) -> Members:
 
 
 def _with_replicas_at_most(plan: InitPlan, node_count: int) -> InitPlan:
-    policies = tuple(replace(policy, replicas=min(policy.replicas, node_count)) for policy in plan.policies)
+    policies = tuple(
+        policy if policy.erasure else replace(policy, replicas=min(policy.replicas, node_count))
+        for policy in plan.policies
+    )
     return replace(plan, replicas=min(plan.replicas, node_count), policies=policies)

@@ -13,6 +13,7 @@ from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.local.engine_settings import EngineStage
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
+from objstore.core.policy import ErasureScheme
 
 _WIDTH = 96
 
@@ -34,6 +35,15 @@ _POLICY = """
 [storage-policy:{index}]
 name = {name}
 default = {default}
+"""
+
+_ERASURE = """\
+# Never change the scheme, because stored objects could no longer be read.
+policy_type = erasure_coding
+ec_type = {scheme.ec_type}
+ec_num_data_fragments = {scheme.data_fragments}
+ec_num_parity_fragments = {scheme.parity_fragments}
+ec_object_segment_size = {scheme.segment_size}
 """
 
 _PROXY_CONF = """\
@@ -133,16 +143,23 @@ class Admin:
 
 
 def swift_conf(
-    prefix: str, suffix: str, policy_names: Sequence[str], encrypts_traffic: bool = False, engines: Sequence[str] = ()
+    prefix: str,
+    suffix: str,
+    policy_names: Sequence[str],
+    encrypts_traffic: bool = False,
+    engines: Sequence[str] = (),
+    schemes: Sequence[ErasureScheme | None] = (),
 ) -> str:
     """Returns the text of swift.conf.
 
     policy_names: The names in index order. The first policy is the default.
     engines: The storage engine of each policy. If it is empty, all policies use Swift's layout.
+    schemes: The erasure coding scheme of each policy, or None. If it is empty, all policies are replicated.
     """
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
+        text += _ERASURE.format(scheme=schemes[index]) if schemes and schemes[index] else ""
         text += EngineStage(engines[index]).lines() if engines else ""
     return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 

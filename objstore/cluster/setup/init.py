@@ -25,7 +25,7 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
-from objstore.core.policy import PACKED_ENGINE
+from objstore.core.policy import PACKED_ENGINE, ErasureScheme
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free, listen
 
@@ -46,11 +46,15 @@ class InitError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class PolicyPlan:
-    """A storage policy of the new cluster; its index is its position. An empty `engine` selects the cluster's."""
+    """A storage policy of the new cluster; its index is its position. An empty `engine` selects the cluster's.
+
+    With an `erasure` scheme, `replicas` is its number of fragments.
+    """
 
     name: str
     replicas: float
     engine: str = ""
+    erasure: ErasureScheme | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +211,8 @@ def write_shared(etc: Path, plan: InitPlan, admin: Admin) -> None:
     policy_names = [policy.name for policy in plan.all_policies]
     prefix, suffix = (secrets.token_hex(_SECRET_BYTES) for _ in range(2))
     engines = [policy.engine or plan.engine for policy in plan.all_policies]
-    text = ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic, engines)
+    schemes = [policy.erasure for policy in plan.all_policies]
+    text = ini_templates.swift_conf(prefix, suffix, policy_names, plan.encrypts_traffic, engines, schemes)
     write_new(etc / "swift.conf", text, 0o600)
     fernet_key = base64.urlsafe_b64encode(secrets.token_bytes(32)).decode()
     port = plan.port or free_port(plan.ip)

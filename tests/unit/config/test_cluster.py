@@ -2,6 +2,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.core.policy import ErasureScheme
 
 SECRETS = "[swift-hash]\nswift_hash_path_prefix = pre\nswift_hash_path_suffix = suf\n"
 
@@ -58,10 +59,7 @@ def test_limits_come_from_swift_constraints(tmp_path):
         (SECRETS + "[storage-policy:0]\nname = a_b\n", "letters, digits and dashes"),
         (SECRETS + "[storage-policy:x]\nname = a\n", "where N is a whole number"),
         (SECRETS + "[storage-policy:0]\nname = a\ndeprecate = no\n", "did you mean 'deprecated'?"),
-        (
-            SECRETS + "[storage-policy:0]\nname = a\npolicy_type = erasure_coding\nec_type = x\n",
-            "does not support erasure coding",
-        ),
+        (SECRETS + "[storage-policy:0]\nname = a\nec_type = isa_l_rs_vand\n", "requires policy_type = erasure_coding"),
         (SECRETS + "[storage-policy:0]\nname = a\n[storage-policy:1]\nname=policy-0\n", "belongs to index 0"),
         (SECRETS + "[swift-constraints]\nmax_meta_count = many\n", "a whole number, 1 or more"),
     ],
@@ -69,6 +67,36 @@ def test_limits_come_from_swift_constraints(tmp_path):
 )
 def test_what_is_wrong_is_said(tmp_path, text, said):
     assert any(said in line for line in problems(write(tmp_path, text)))
+
+
+def erasure_coded(**changes):
+    pairs = {"ec_type": "isa_l_rs_cauchy", "ec_num_data_fragments": 4, "ec_num_parity_fragments": 2} | changes
+    lines = "".join(f"{key} = {value}\n" for key, value in pairs.items() if value is not None)
+    return f"{SECRETS}[storage-policy:0]\nname = cold\npolicy_type = erasure_coding\n{lines}"
+
+
+def test_an_erasure_coded_policy_has_its_scheme(tmp_path):
+    policy = load_cluster(write(tmp_path, erasure_coded(ec_object_segment_size=65536))).policies.default
+    assert (policy.policy_type, policy.erasure) == ("erasure_coding", ErasureScheme(4, 2, "isa_l_rs_cauchy", 65536))
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({"ec_type": None}, "erasure coding requires it"),
+        ({"ec_num_parity_fragments": None}, "erasure coding requires it"),
+        ({"ec_type": "flat_xor_hd_3"}, "one of isa_l_rs_cauchy"),
+        ({"ec_num_data_fragments": 0}, "from 1 to 31"),
+        ({"ec_num_data_fragments": 31}, "33 fragments; the limit is 32"),
+        ({"ec_type": "isa_l_rs_vand", "ec_num_parity_fragments": 5}, "cannot decode every set"),
+        ({"ec_object_segment_size": 0}, "from 1 to"),
+        ({"ec_duplication_factor": 2}, "does not support duplicated fragments"),
+    ],
+    ids=str,
+)
+def test_an_unusable_scheme_is_refused(tmp_path, changes, said):
+    [line] = problems(write(tmp_path, erasure_coded(**changes)))
+    assert said in line
 
 
 def test_all_problems_are_in_one_report_and_no_secret_is_shown(tmp_path):
