@@ -6,6 +6,7 @@
     object server    PUT of an object                                          object_put
                      POST and DELETE                                           object_change
                      GET and HEAD                                              object_read
+                     the fragments of erasure-coded objects                    fragments
                      several small requests in one                             batch, collect
     container server PUT, POST and DELETE of a container                       container_change
                      the state of a container                                  container_info

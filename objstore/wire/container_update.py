@@ -28,7 +28,8 @@ from objstore.core.errors import BadRequest, InvalidName, InvalidTimestamp
 from objstore.core.http.headers import is_true
 from objstore.core.names import quoted, text_of
 from objstore.core.timestamp import Timestamp, encode
-from objstore.wire.header_values import Header, number, required, time
+from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
+from objstore.wire.header_values import Header, count, number, required, time
 from objstore.wire.request import POLICY_INDEX
 
 DELETED_TYPE, DELETED_ETAG = "application/deleted", "noetag"
@@ -158,10 +159,13 @@ ROW_ETAG = f"{KEPT_OVERRIDE}etag"
 def listing_values(size: int, stored: Mapping[str, str], sent: Header = lambda name: None) -> tuple[int, str, str]:
     """Returns the size, content type and ETag for an object's row.
 
-    size: The size of the object's data.
+    size: The size of the object's data. The row of a fragment has the size and ETag of the whole object instead.
     stored: The object's stored headers.
     sent: The headers of its PUT.
     """
+    own_etag = stored.get("etag", "")
+    if FRAGMENT_INDEX in stored:
+        size, own_etag = count(stored, OBJECT_LENGTH), stored.get(OBJECT_ETAG, "")
     size_text, content_type, etag = [
         sent(SENT_OVERRIDE + name) if (kept := stored.get(KEPT_OVERRIDE + name)) is None else kept
         for name in ("size", "content-type", "etag")
@@ -169,7 +173,7 @@ def listing_values(size: int, stored: Mapping[str, str], sent: Header = lambda n
     return (
         int(size_text) if size_text is not None and size_text.isascii() and size_text.isdigit() else size,
         stored.get("content-type", "") if content_type is None else content_type,
-        stored.get("etag", "") if etag is None else etag,
+        own_etag if etag is None else etag,
     )
 
 

@@ -43,7 +43,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple, Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected
@@ -137,13 +137,18 @@ def mime_preamble(boundary: str) -> bytes:
     return f"--{boundary}\r\nX-Document: object body\r\n\r\n".encode("latin-1")
 
 
-def mime_epilogue(boundary: str, footers: Mapping[str, str]) -> bytes:
-    """Returns the bytes that follow the object."""
+def mime_epilogue(boundary: str, footers: Mapping[str, str], *, is_last: bool = True) -> bytes:
+    """Returns the bytes that follow the object. is_last is False if a commit follows in a second chunked body."""
     document = json.dumps(footers).encode()
     checksum = hashlib.md5(document, usedforsecurity=False).hexdigest().encode()
-    return b"\r\n--%b\r\nX-Document: object metadata\r\nContent-MD5: %b\r\n\r\n%b\r\n--%b--" % (
-        boundary.encode("latin-1"), checksum, document, boundary.encode("latin-1"),
+    return b"\r\n--%b\r\nX-Document: object metadata\r\nContent-MD5: %b\r\n\r\n%b\r\n--%b%b" % (
+        boundary.encode("latin-1"), checksum, document, boundary.encode("latin-1"), b"--" if is_last else _CRLF,
     )  # fmt: skip
+
+
+def commit_document(boundary: str) -> bytes:
+    """Returns the second chunked body of a PUT with two phases."""
+    return f"X-Document: put commit\r\n\r\nput_commit_confirmation\r\n--{boundary}--".encode("latin-1")
 
 
 class FramedBodySource(Protocol):
@@ -250,15 +255,13 @@ class FramedBody:
             raise FooterChecksumMismatch
         return _headers_of(document)
 
-    def await_commit(self) -> None:
+    def await_commit(self, headers: Iterable[tuple[str, str]] = ()) -> None:
         """Acknowledges the body and footers, and waits for the sender's commit in a second chunked body.
 
-        Raises ClientDisconnected if the commit does not arrive.
+        `headers` are added to the 100 Continue. Raises ClientDisconnected if the commit does not arrive.
         """
-        while self._fill():
-            if len(self._buffer) > MAX_FOOTER_BYTES:
-                raise BadFooters("too much data follows the footers")
-        self._source.begin_next_sequence(UploadCapabilities(commit=True, footers=True).headers())
+        self.finish()
+        self._source.begin_next_sequence([*UploadCapabilities(commit=True, footers=True).headers(), *headers])
         self._is_source_done = False
         self._buffer.clear()
         try:

@@ -33,6 +33,9 @@ ETAG_IS_AT = "x-backend-etag-is-at"
 WHOLE_IF_PRESENT = "x-backend-ignore-range-if-metadata-present"
 OPEN_EXPIRED = "x-backend-open-expired"
 CHANGED, WRITTEN = "x-backend-timestamp", "x-backend-data-timestamp"
+DURABLE = "x-backend-durable-timestamp"
+VERSIONS = "x-objstore-versions"
+"""Lists the fragments that a drive has (fragments.py)."""
 
 
 def opens_expired(header: Header) -> bool:
@@ -57,7 +60,7 @@ def add_timestamps(headers: dict[str, str], changed: Timestamp, written: Timesta
     headers["last-modified"] = changed.http_date
     headers["x-timestamp"] = changed.normal
     headers[CHANGED] = changed.internal
-    headers[WRITTEN] = headers["x-backend-durable-timestamp"] = written.internal
+    headers[WRITTEN] = headers[DURABLE] = written.internal
 
 
 def not_found_headers(deleted: Timestamp | None) -> dict[str, str]:

@@ -4,6 +4,10 @@
                                  fields  [/partition/account/container/object, timestamp, order, CRC32C, headers]
                                  result  201, 204 or 404, with the headers that report the replica's sync state
 
+    the commit of a fragment     lane    device/policy index
+                                 fields  [/partition/account/container/object, timestamp]
+                                 result  201 or 202, as for COMMIT (fragments.py)
+
     an object's row              lane    /device/partition/account/container
                                  fields  [name, timestamp, size, content type, ETag, deleted, policy index]
                                  result  201
@@ -31,6 +35,7 @@ from objstore.wire.container_update import (
     listing_values,
     text_if_utf8,
 )
+from objstore.wire.fragments import NO_COMMIT
 from objstore.wire.object_change import CLEANS_QUEUE
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX
@@ -44,7 +49,7 @@ _LEFT_OUT = frozenset({
     *[order.value.lower() for order in WriteOrder],
 })  # fmt: skip
 """The headers that a record expresses in its fields, or that mean nothing to an object server."""
-_CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE)
+_CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE, NO_COMMIT)
 _NEEDS_HTTP = frozenset({"x-delete-at", "if-none-match"})
 _NOT_IN_HEADERS = re.compile("[^\x01-\x09\x0b\x0c\x0e-\xff]")
 
@@ -74,6 +79,19 @@ class ObjectRecord(NamedTuple):
         return ContainerUpdate("PUT", *self.path.of_object, policy_index, self.timestamp, *values)
 
 
+class CommitRecord(NamedTuple):
+    """A parsed commit of a prepared fragment."""
+
+    path: BackendPath
+    timestamp: Timestamp
+
+    @classmethod
+    def parse(cls, device: str, fields: Any) -> CommitRecord:
+        """Raises the errors of ObjectRecord.parse()."""
+        path, timestamp = fields
+        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp))
+
+
 def record_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str] | None:
     """Returns the headers of a request as a record carries them, or None if only HTTP can express the request."""
     found: dict[str, str] = {}
@@ -99,6 +117,11 @@ def _carried_name(name: str) -> str | None:
 def object_fields(path: str, timestamp: str, order: WriteOrder, crc: int | None, headers: Mapping[str, str]) -> str:
     """Encodes the fields of an object's record."""
     return to_json([path, timestamp, order._value_, crc, headers])
+
+
+def commit_fields(path: str, timestamp: str) -> str:
+    """Encodes the fields of the record that commits a prepared fragment."""
+    return to_json([path, timestamp])
 
 
 def row_fields(name: str, timestamp: str, policy_index: int, size: int | None, headers: Mapping[str, str]) -> str:

@@ -4,6 +4,7 @@ Both bodies are chunked and flow at the same time. Lines end with CRLF.
 
     > SSYNC /device/partition
     > X-Backend-Storage-Policy-Index: 0
+    > X-Backend-Ssync-Frag-Index: 2                    on an erasure-coded policy: the index of the offered fragments
     > X-Backend-Objstore-Confirm: yes                  extension: the sender will delete its copy after a success
     > X-Backend-Objstore-Urgent: yes                   extension: a client is waiting for the one offered object
 
@@ -33,7 +34,8 @@ and checksum, and have been synced. An urgent request does not queue behind repl
 
 An offer's first timestamp is that of the data or the tombstone. m: is that of the metadata and t: that of the content
 type, if a POST has changed them since. These two are differences from the first, in signed hexadecimal ticks of 10 µs,
-with any offset appended as __<hex>. Other keys are ignored.
+with any offset appended as __<hex>. durable:False offers a prepared fragment. The extension i:<index> overrides the
+fragment index of the session. Other keys are ignored.
 
 If the receiver cannot parse the request, it sends `:ERROR: <status> '<text>'` and closes the connection. It ends the
 same way, after processing all other objects, if one object could not be stored, so that a sender that deletes its own
@@ -47,9 +49,11 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple, Protocol
 from urllib.parse import unquote_to_bytes
 
+from objstore.core.errors import BadRequest
 from objstore.core.http.headers import FIELD_NAME, is_true, title
 from objstore.core.names import quoted
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.wire import fragments
 from objstore.wire.header_values import Header
 
 METHOD = "SSYNC"
@@ -57,7 +61,7 @@ MISSING_START, MISSING_END = ":MISSING_CHECK: START", ":MISSING_CHECK: END"
 UPDATES_START, UPDATES_END = ":UPDATES: START", ":UPDATES: END"
 ERROR = ":ERROR:"
 TAKES_NO_COMMIT = "x-backend-accept-no-commit"
-NO_COMMIT = "x-backend-no-commit"
+NO_COMMIT = fragments.NO_COMMIT
 """The subrequest header of a fragment that is not committed yet."""
 
 OFFER_BYTES = 1024
@@ -106,22 +110,30 @@ _PURPOSES = ("X-Backend-Objstore-Confirm", "X-Backend-Objstore-Urgent")
 
 
 class Offer(NamedTuple):
-    """An object that the sender has, with the timestamps of its data, metadata and content type
-    (storage/files/replica.py)."""
+    """An object that the sender has, with the timestamps of its data, metadata and content type.
+
+    is_committed: False for a fragment that is only prepared.
+    index: The index of a fragment, or None if it is that of the session.
+    """
 
     hash_hex: str
     data: Timestamp
     meta: Timestamp | None = None
     content_type: Timestamp | None = None
+    is_committed: bool = True
+    index: int | None = None  # type: ignore[assignment]  # It hides tuple.index().
 
     def line(self) -> str:
-        line = f"{self.hash_hex} {self.data.internal}"
-        if self.meta is None:
-            return line
-        line += f" m:{_delta(self.data, self.meta)}"
-        if self.content_type is not None and self.content_type != self.data:
-            line += f",t:{_delta(self.data, self.content_type)}"
-        return line
+        line, parts = f"{self.hash_hex} {self.data.internal}", []
+        if self.meta is not None:
+            parts.append(f"m:{_delta(self.data, self.meta)}")
+            if self.content_type is not None and self.content_type != self.data:
+                parts.append(f"t:{_delta(self.data, self.content_type)}")
+        if not self.is_committed:
+            parts.append("durable:False")
+        if self.index is not None:
+            parts.append(f"i:{self.index}")
+        return f"{line} {','.join(parts)}" if parts else line
 
     @classmethod
     def parse(cls, line: str) -> Offer:
@@ -135,9 +147,10 @@ class Offer(NamedTuple):
             parts = dict(_pair(part) for part in more.split(",")) if more else {}
             meta = _moved(data, parts["m"]) if "m" in parts else None
             typed = _moved(data, parts["t"]) if "m" in parts and "t" in parts else None
-        except InvalidTimestamp as error:
+            index = fragments.parse_index("i", parts["i"]) if "i" in parts else None
+        except (InvalidTimestamp, BadRequest) as error:
             raise BadLine(f"not an offer: {error}") from None
-        return cls(hash_hex, data, meta, typed)
+        return cls(hash_hex, data, meta, typed, "durable" not in parts or is_true(parts["durable"]), index)
 
 
 class WantedParts(NamedTuple):

@@ -46,7 +46,7 @@ def test_offers_are_written_and_read_alike(line, times):
 
 
 def test_keys_that_are_not_known_are_passed_over():
-    offer = Offer.parse(f"{HASH} 1795238446.14224 m:186a0,t:c350,zz:1,durable:False")
+    offer = Offer.parse(f"{HASH} 1795238446.14224 m:186a0,t:c350,zz:1,later:False")
     assert offer == Offer(HASH, DATA, t("1795238447.14224"), t("1795238446.64224"))
 
 

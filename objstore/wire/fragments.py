@@ -1,0 +1,280 @@
+"""The fragments of erasure-coded objects, between a proxy or a daemon (>) and an object server (<). Pure.
+
+A version of an object is first *prepared*: its fragment is stored beside the older version, and ordinary requests do
+not see it. A *commit* makes it the object, and drops everything older. See doc/formats/fragments.md.
+
+A PUT (object_put.py) or its record (write_records.py) describes the fragment with the headers of fragment_headers().
+It commits at once, unless it has two phases or this header:
+
+    > X-Backend-No-Commit: True                       prepare only, and send no rows
+
+These requests are extensions. Each names a version with X-Timestamp:
+
+    > COMMIT /device/partition/account/container/object      with update targets, as in a PUT
+    > X-Object-Sysmeta-Objstore-Write: <identity>            only if the fragment belongs to this write
+    > X-Backend-Objstore-Committed: yes                      another drive has committed it, so an ABORT does not count
+    < 201 committed; 202 superseded by a newer commit or a tombstone; 404 no fragment; 409 aborted, or another write
+
+    > ABORT …       refuse to prepare or commit the version from now on      < 204; 409 if it is committed
+    > DISCARD …     remove it, after all primaries have accepted its ABORT   < 204; 409 if it is committed
+
+GET and HEAD return the committed version, unless the request has preferences:
+
+    > X-Backend-Fragment-Preferences: [{"timestamp": "1795238391.60553", "exclude": [0]}, …]
+
+    < X-Backend-Data-Timestamp                        the version in this response
+    < X-Backend-Durable-Timestamp                     the committed version, if there is one
+    < X-Backend-Fragments: {"1795238391.60553": [2]}  the indexes of every version
+
+The responses to all of these, and to TIMES, PROMISE and POST, list everything that the drive has of the name:
+
+    < X-Objstore-Versions: 1795238399.00000#2,1795238391.60553#2#d,1795238393.86253#meta      or <timestamp>#ts
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from enum import Enum
+from typing import NamedTuple
+
+from objstore.core.errors import BadRequest, InvalidTimestamp
+from objstore.core.http.headers import is_true, title
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
+from objstore.wire.header_values import Header
+from objstore.wire.object_read import CHANGED, DURABLE, VERSIONS, WRITTEN
+
+COMMIT, ABORT, DISCARD = "COMMIT", "ABORT", "DISCARD"
+
+_PREFIX = "x-object-sysmeta-ec-"
+FRAGMENT_INDEX = _PREFIX + "frag-index"
+OBJECT_ETAG, OBJECT_LENGTH = _PREFIX + "etag", _PREFIX + "content-length"
+SCHEME, SEGMENT_SIZE = _PREFIX + "scheme", _PREFIX + "segment-size"
+WRITE_ID = "x-object-sysmeta-objstore-write"
+"""Distinguishes two writes with the same timestamp. Without it, the object's ETag does."""
+
+NO_COMMIT = "x-backend-no-commit"
+PREPARE_ONLY = (title(NO_COMMIT), "True")
+FORCED = "x-backend-objstore-committed"
+PREFERENCES = "x-backend-fragment-preferences"
+FRAGMENTS = "x-backend-fragments"
+SSYNC_INDEX = "x-backend-ssync-frag-index"
+
+INDEX_MAX = 255
+"""A code over bytes has at most 256 fragments."""
+_POSTED, _DELETED = "meta", "ts"
+_NO_INDEX = "-"
+_MD5 = re.compile(r"[0-9a-f]{32}\Z")
+
+
+class Fragment(NamedTuple):
+    """The fragment archive with one index, of the version of an object that has this timestamp."""
+
+    timestamp: Timestamp
+    index: int  # type: ignore[assignment]  # It hides tuple.index().
+    is_committed: bool = True
+
+
+class CommitResult(Enum):
+    """The outcome of a commit on one drive. The value is the status of the response."""
+
+    COMMITTED = 201
+    SUPERSEDED = 202
+    MISSING = 404
+    REFUSED = 409
+
+
+class FragmentVersions(NamedTuple):
+    """Everything that one drive has of a name.
+
+    fragments: Newest first, and within a version by descending index. At most one version is committed, and it is the
+    oldest.
+    deleted: The timestamp of the tombstone. If there is one, no version is committed.
+    posted: The timestamp of the last POST.
+    """
+
+    fragments: tuple[Fragment, ...] = ()
+    deleted: Timestamp | None = None
+    posted: Timestamp | None = None
+
+    @property
+    def committed(self) -> Timestamp | None:
+        fragments = self.fragments
+        return fragments[-1].timestamp if fragments and fragments[-1].is_committed else None
+
+    @property
+    def prepared(self) -> list[Timestamp]:
+        """The versions that are not committed, newest first."""
+        return list(dict.fromkeys(each.timestamp for each in self.fragments if not each.is_committed))
+
+    @property
+    def times(self) -> ReplicaTimes:
+        """The version of the replica, without what is only prepared."""
+        committed = self.committed
+        if committed is None:
+            return ReplicaTimes(self.deleted or ZERO, self.deleted or ZERO, False)
+        return ReplicaTimes(committed, max(committed, self.posted or ZERO), True)
+
+    @property
+    def latest(self) -> Timestamp:
+        """The newest timestamp of any kind, or ZERO."""
+        return max(self.times.touched, self.fragments[0].timestamp if self.fragments else ZERO)
+
+    def indexes(self, timestamp: Timestamp) -> list[int]:
+        return [each.index for each in self.fragments if each.timestamp == timestamp]
+
+    def select(self, preferences: Sequence[Preference]) -> Fragment | None:
+        """Returns the first preferred fragment, or else one of the newest version that no preference names."""
+        for timestamp, excluded in preferences:
+            for fragment in self.fragments:
+                if fragment.timestamp == timestamp and fragment.index not in excluded:
+                    return fragment
+        named = {each.timestamp for each in preferences}
+        return next((each for each in self.fragments if each.timestamp not in named), None)
+
+    def headers(self) -> dict[str, str]:
+        """Returns X-Objstore-Versions, or {} if the drive has nothing."""
+        items = [f"{at.internal}#{index}{'#d' if is_committed else ''}" for at, index, is_committed in self.fragments]
+        items += [f"{at.internal}#{kind}" for at, kind in ((self.deleted, _DELETED), (self.posted, _POSTED)) if at]
+        return {VERSIONS: ",".join(items)} if items else {}
+
+    def swift_headers(self) -> dict[str, str]:
+        """Returns the headers in which Swift's proxies and daemons expect the versions."""
+        indexes: dict[str, list[int]] = {}
+        for fragment in self.fragments:
+            indexes.setdefault(fragment.timestamp.internal, []).insert(0, fragment.index)
+        committed = self.committed
+        return {FRAGMENTS: json.dumps(indexes)} | ({} if committed is None else {DURABLE: committed.internal})
+
+    @classmethod
+    def of(cls, status: int, headers: Mapping[str, str]) -> FragmentVersions:
+        """Parses a response, which may be Swift's. Raises ValueError."""
+        try:
+            text = headers.get(VERSIONS)
+            return cls._of_swift(status, headers) if text is None else cls._parse(text)
+        except (InvalidTimestamp, AttributeError, TypeError, RecursionError) as error:
+            raise ValueError(f"invalid list of fragments: {error}") from None
+
+    @classmethod
+    def _parse(cls, text: str) -> FragmentVersions:
+        fragments, others = [], {}
+        for item in text.split(","):
+            at, kind, *flag = item.split("#")
+            if kind in (_DELETED, _POSTED):
+                others[kind] = Timestamp.parse(at)
+            else:
+                fragments.append(Fragment(Timestamp.parse(at), int(kind), bool(flag)))
+        return cls(tuple(fragments), others.get(_DELETED), others.get(_POSTED))
+
+    @classmethod
+    def _of_swift(cls, status: int, headers: Mapping[str, str]) -> FragmentVersions:
+        changed = timestamp_in(headers, CHANGED)
+        if FRAGMENTS not in headers:
+            return cls(deleted=changed if status == CommitResult.MISSING.value and changed.is_set() else None)
+        committed = timestamp_in(headers, DURABLE)
+        listed = [(Timestamp.parse(at), indexes) for at, indexes in json.loads(headers[FRAGMENTS]).items()]
+        fragments = [
+            Fragment(at, int(i), at == committed) for at, indexes in listed for i in indexes if at >= committed
+        ]
+        posted = changed if changed > timestamp_in(headers, WRITTEN) else None
+        return cls(tuple(sorted(fragments, reverse=True)), None, posted)
+
+
+class Preference(NamedTuple):
+    """A version that a reader wants, and the indexes of it that the reader does not want."""
+
+    timestamp: Timestamp
+    exclude: Collection[int] = ()
+
+
+def preferences_header(preferences: Iterable[Preference]) -> tuple[str, str]:
+    items = [{"timestamp": at.internal, "exclude": sorted(excluded)} for at, excluded in preferences]
+    return title(PREFERENCES), json.dumps(items)
+
+
+def preferences_in(header: Header) -> list[Preference] | None:
+    """Returns the preferences of a request, or None if it wants the committed version. Raises BadRequest."""
+    text = header(PREFERENCES)
+    if text is None:
+        return None
+    try:
+        return [Preference(Timestamp.parse(each["timestamp"]), set(each["exclude"])) for each in json.loads(text)]
+    except (ValueError, InvalidTimestamp, AttributeError, KeyError, TypeError, RecursionError):
+        raise BadRequest(
+            f'{title(PREFERENCES)} is {text[:80]!r}; expected a JSON list of {{"timestamp": …, "exclude": […]}}'
+        ) from None
+
+
+def fragment_headers(index: int, etag: str, size: int, scheme: str, segment_size: int) -> dict[str, str]:
+    """Returns the metadata of a fragment. etag and size are the object's; scheme is like "isa_l_rs_cauchy 4+2"."""
+    return {
+        OBJECT_ETAG: etag,
+        OBJECT_LENGTH: str(size),
+        FRAGMENT_INDEX: str(index),
+        SCHEME: scheme,
+        SEGMENT_SIZE: str(segment_size),
+    }
+
+
+def is_fragment_header(name: str) -> bool:
+    """Returns whether a header, named in lower case, describes the fragment and not the object."""
+    return name.startswith(_PREFIX) or name == WRITE_ID
+
+
+def write_identity(headers: Mapping[str, str]) -> str:
+    """Returns the value that the fragments of one write share."""
+    return headers.get(WRITE_ID) or headers.get(OBJECT_ETAG, "")
+
+
+def parse_index(name: str, text: str | None) -> int:
+    """Parses the fragment index in the header with this name. Raises BadRequest."""
+    if text is None or not (text.isascii() and text.isdigit() and len(text) <= 3 and int(text) <= INDEX_MAX):
+        raise BadRequest(f"{title(name)} is {text!r:.40}; expected a fragment index from 0 to {INDEX_MAX}")
+    return int(text)
+
+
+def fragment_of(timestamp: Timestamp, headers: Mapping[str, str], *, is_committed: bool) -> Fragment:
+    """Returns the fragment that the metadata of a PUT describes. Raises BadRequest if it is incomplete."""
+    length = headers.get(OBJECT_LENGTH, "")
+    if not headers.get(OBJECT_ETAG) or not (length.isascii() and length.isdigit() and len(length) < 19):
+        raise BadRequest(f"a fragment needs {title(OBJECT_ETAG)} and {title(OBJECT_LENGTH)}")
+    return Fragment(timestamp, parse_index(FRAGMENT_INDEX, headers.get(FRAGMENT_INDEX)), is_committed)
+
+
+def is_prepare_only(header: Header) -> bool:
+    return is_true(header(NO_COMMIT))
+
+
+def commit_headers(
+    timestamp: Timestamp, identity: str | None = None, *, is_forced: bool = False
+) -> list[tuple[str, str]]:
+    """Returns the headers of a COMMIT. ABORT and DISCARD need only the first."""
+    found = [("X-Timestamp", timestamp.internal)]
+    if identity:
+        found.append((title(WRITE_ID), identity))
+    if is_forced:
+        found.append((title(FORCED), "yes"))
+    return found
+
+
+def join_digest(digests: Mapping[int | None, str]) -> str:
+    """Returns the hash of a suffix as one text, given its hash for each index, and for None that of everything else.
+
+    Without fragments, the text is just that last hash, as on a replicated policy. Raises ValueError.
+    """
+    for index, digest in digests.items():
+        if not ((index is None or type(index) is int) and isinstance(digest, str) and _MD5.match(digest)):
+            raise ValueError(f"not the hash of a fragment index: {index!r:.20}: {digest!r:.80}")
+    if digests.keys() == {None}:
+        return digests[None]
+    return ",".join(sorted(f"{_NO_INDEX if index is None else index}:{digest}" for index, digest in digests.items()))
+
+
+def split_digest(text: str) -> dict[int | None, str]:
+    """The inverse of join_digest()."""
+    if ":" not in text:
+        return {None: text} if text else {}
+    pairs = (item.split(":") for item in text.split(","))
+    return {None if index == _NO_INDEX else int(index): digest for index, digest in pairs}
