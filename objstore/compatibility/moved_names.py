@@ -1241,6 +1241,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.object.passes.local_rings": {"Here": "LocalServer", "RingBook": "ObjectRings"},
     "objstore.object.passes.replicate.daemon": {
+        "CONFIRMED_AT_ONCE": "objstore.object.passes.replicate.handoff:CONFIRMED_AT_ONCE",
         "CatchUpJob": "ObjectBackfillJob",
         "CompareJob": "ObjectTokenCheckJob",
         "SurveyJob": "DigestExchangeJob",

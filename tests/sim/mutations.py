@@ -26,7 +26,7 @@ from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
 from objstore.object import response_body
 from objstore.object.handlers.put import PutHandler
-from objstore.object.passes.replicate import daemon
+from objstore.object.passes.replicate import handoff
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
@@ -80,7 +80,7 @@ def _early_removal() -> None:
             found.setdefault(replica.hash_hex[-3:], []).append(replica)
         return found
 
-    daemon.removable = removable
+    handoff.removable = removable
 
 
 def _early_database_removal() -> None:

@@ -4,15 +4,8 @@ The basic job is one partition of one policy on one drive. A primary compares su
 and pushes what they lack. Partitions that are cached as in sync share one job, which checks their change tokens with
 each peer (replication/in_sync_cache.py). Changed partitions first go through a digest exchange, many per job, and only
 those that differ are compared individually (replication/objects/digest_exchange.py). A drive that packs small objects
-first compares and pushes those in bulk (packed.py), which usually leaves nothing for these steps.
-
-A handoff pushes everything to all primaries and then removes its own replica:
-
-1. It takes the partition's replication lock, so that it cannot mistake its own replica for another one.
-2. It offers a batch of objects to every primary, sends those that a primary requests, and offers them again.
-3. A primary has confirmed an object only if it requests nothing of it in a confirming session. The object is then
-   readable and synced there (object/handlers/ssync.py).
-4. An object that every primary has confirmed is removed, if it has not changed since it was offered.
+first compares and pushes those in bulk (packed.py), which usually leaves nothing for these steps. A handoff pushes
+everything to all primaries and then removes its own replica (handoff.py).
 
 The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move.
 
@@ -25,52 +18,50 @@ from __future__ import annotations
 import logging
 import random
 from collections import Counter, deque
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
-from itertools import chain
+from functools import cached_property, partial
 from pathlib import Path
 
-from objstore.consistency.sync_state import STALE_PARTITIONS
 from objstore.core.change_tokens import is_same
 from objstore.core.errors import DeviceUnavailable, DomainError
-from objstore.core.policy import Policies, policy_directory
+from objstore.core.policy import Policies
 from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.object.passes.drive_jobs import (
+    ObjectBackfillJob,
+    UnavailableDriveJob,
+    backfill_jobs,
+    groups,
+    is_growing,
+    out_of_service,
+    place,
+)
 from objstore.object.passes.local_rings import LocalServer, ObjectRings
+from objstore.object.passes.replicate.handoff import Handoff
 from objstore.object.passes.replicate.maintenance import MaintenanceJob
 from objstore.object.passes.replicate.packed import BulkReplication, PackedHandoffsJob, PackedPrimariesJob
 from objstore.object.passes.replicate.timeouts import TimedOutServers
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
+from objstore.object.passes.unchanged import ObjectTokenCheckJob, UnchangedPartitions
 from objstore.peers.failure import NodeFailure
-from objstore.peers.node_client import Reply
 from objstore.peers.object_replication import RemoteHashes, ReplicateCalls
-from objstore.replication.backfill import Backfill, StalePartitions
-from objstore.replication.in_sync_cache import InSyncCache
+from objstore.replication.backfill import Backfill
 from objstore.replication.objects.digest_exchange import MatchingPartition, matching_partitions, summarise
-from objstore.replication.objects.plan import batches, confirmations_needed, differing, removable, role_of
+from objstore.replication.objects.plan import differing, role_of
 from objstore.replication.objects.ssync_sender import SsyncPartition
-from objstore.replication.scrub import Scrubber
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock
-from objstore.runtime.disk.change_tokens import STABLE_AFTER_S
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.address import is_partition
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.engine import Engines, StoredPartition
-from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
+from objstore.storage.engine import Engines
 from objstore.storage.packing import packing
-from objstore.storage.replicas import ObjectReplica
 from objstore.wire.replication.summaries import PACKED_PARTITIONS_MAX, PARTITIONS_MAX, PartitionSummary
 
 _log = logging.getLogger("objstore.object-replicator")
-_LOCK_TIMEOUT_S = 5.0
 _NOTHING_DONE = dict.fromkeys(("attempted", "hashmatch", "remove", "rsync", "success", "suffix_sync"), 0)
 """The counters that recon tools expect even if they are zero."""
-CONFIRMED_AT_ONCE = 500
-"""The number of a handoff's objects per batch. A primary opens and syncs each one before it confirms the batch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,36 +82,12 @@ class PartitionJob(PassJob):
 
 
 @dataclass(frozen=True, slots=True)
-class ObjectTokenCheckJob(PassJob):
-    """A check of change tokens with the peers, for partitions that are cached as in sync and have not changed
-    locally."""
-
-    policy_index: int
-    partitions: tuple[int, ...]
-
-
-@dataclass(frozen=True, slots=True)
 class DigestExchangeJob(PassJob):
     """A digest exchange for partitions whose replicas probably match. The drive was their primary when the job was
     created."""
 
     policy_index: int
     partitions: tuple[int, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class ObjectBackfillJob(PassJob):
-    """The backfill of a drive that may lack data that it has acknowledged."""
-
-    policy_index: int
-    lacking: StalePartitions
-
-
-@dataclass(frozen=True, slots=True)
-class UnavailableDriveJob(PassJob):
-    """A job that reports a drive that the pass cannot read, so that the pass counts as incomplete."""
-
-    reason: str
 
 
 ReplicateJob = (
@@ -175,11 +142,13 @@ class ObjectReplicator:
     def __post_init__(self) -> None:
         self._scope = PassScope()
         self.absences = TimedOutServers(self.clock)
-        self._patrol: Scrubber[tuple[str, ...]] = Scrubber(self.clock.monotonic)
-        self._scrubbed_ns: dict[str, dict[int, int]] = {}
-        self._agreements: dict[tuple[str, int], InSyncCache] = {}
-        self._cached_rings: dict[int, Ring] = {}
         self._changed: deque[ReplicateJob] = deque()
+
+    @cached_property
+    def _unchanged(self) -> UnchangedPartitions:
+        return UnchangedPartitions(
+            self.name, self.engines, self.devices, self.here, self.clock, self.random, self.memory
+        )
 
     # Job discovery
 
@@ -191,14 +160,14 @@ class ObjectReplicator:
             return  # finished() logs this.
         devices = [device for device in self.devices.names() if scope.has_device(device)]
         left_out = [device for device in self.devices.all_names() if device not in devices]
-        yield from self._out_of_service(scope, rings.values(), among=left_out)
+        yield from out_of_service(self.threads, self.here, scope, rings.values(), among=left_out)
         later: list[ReplicateJob] = []
         for policy in self.policies:
             ring = rings.get(policy.index)
-            if ring is None or not scope.has_policy(policy.index) or _is_growing(ring):
+            if ring is None or not scope.has_policy(policy.index) or is_growing(ring):
                 continue
             for device in devices:
-                yield from self._backfill_jobs(device, policy.index, ring)
+                yield from backfill_jobs(self.catching_up.get(policy.index), self.here, device, policy.index, ring)
                 try:
                     for job in self._of_device(device, policy.index, ring, scope):
                         if self.rules.handoffs_first and not self._is_handoff(job, ring):
@@ -208,57 +177,25 @@ class ObjectReplicator:
                 except DeviceUnavailable:
                     continue
                 except OSError as error:
-                    yield UnavailableDriveJob(_place(device, policy.index), device, str(error))
+                    yield UnavailableDriveJob(place(device, policy.index), device, str(error))
         yield from later
         yield from self._maintenance_jobs(scope, devices)
-        yield from self._out_of_service(scope, rings.values(), among=devices)
+        yield from out_of_service(self.threads, self.here, scope, rings.values(), among=devices)
 
     def _maintenance_jobs(self, scope: PassScope, devices: Sequence[str]) -> Iterator[MaintenanceJob]:
         for policy in self.policies:
             if scope.partitions is None and scope.has_policy(policy.index) and policy.has_packed_objects:
                 for device in devices:
-                    yield MaintenanceJob(f"{_place(device, policy.index)}: maintenance", device, policy.index)
-
-    def _out_of_service(
-        self, scope: PassScope, rings: Collection[Ring], among: Sequence[str]
-    ) -> Iterator[UnavailableDriveJob]:
-        for device in filter(scope.has_device, among):
-            try:
-                self.threads.check(device)
-            except DeviceUnavailable as error:
-                if any(self.here.id_of(ring, device) is not None for ring in rings):
-                    yield UnavailableDriveJob(device, device, str(error))
-
-    def _backfill_jobs(self, device: str, policy_index: int, ring: Ring) -> Iterator[ObjectBackfillJob]:
-        own, catching_up = self.here.id_of(ring, device), self.catching_up.get(policy_index)
-        if own is None or catching_up is None:
-            return
-        try:
-            lacking = catching_up.lacking(device, ring, own)
-        except OSError as error:
-            _log.warning("device=%s: cannot store the sync state: %s", device, error)
-            return
-        if lacking is not None:
-            yield ObjectBackfillJob(f"{_place(device, policy_index)}: backfill", device, policy_index, lacking)
+                    yield MaintenanceJob(f"{place(device, policy.index)}: maintenance", device, policy.index)
 
     def further_jobs(self) -> Iterator[ReplicateJob]:
         while self._changed:
             yield self._changed.popleft()
 
     def _of_device(self, device: str, policy_index: int, ring: Ring, scope: PassScope) -> Iterator[ReplicateJob]:
-        engine = self.engines[policy_index]
-        found = [int(name) for name in engine.partitions(device, policy_index) if is_partition(name)]
-        partitions = sorted(filter(scope.has_partition, found))
-        agreements = self._cache_of(device, policy_index, ring)
-        stamps = engine.change_tokens(device, policy_index, partitions, self.clock.now().seconds)
-        unchanged = {each for each, stamp in zip(partitions, stamps, strict=True) if agreements.holds(each, stamp)}
-        overlooked = self._scrub(device, policy_index, partitions, is_written=len(unchanged) < len(partitions))
-        equal: list[int] = []
-        others: list[int] = []
-        for partition in partitions:
-            (equal if partition in unchanged and partition not in overlooked else others).append(partition)
+        equal, others, overlooked = self._unchanged.split(device, policy_index, ring, scope)
         if equal:
-            yield ObjectTokenCheckJob(f"{_place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
+            yield ObjectTokenCheckJob(f"{place(device, policy_index)}: unchanged", device, policy_index, tuple(equal))
         self.random.shuffle(others)
         is_packing = self._is_packing(device, policy_index)
         to_exchange, handoffs = [], []
@@ -270,8 +207,8 @@ class ObjectReplicator:
                 yield _partition_job(device, policy_index, partition, overlooked.get(partition, ()))
             else:
                 to_exchange.append(partition)
-        for some in _groups(handoffs, PARTITIONS_MAX):
-            yield PackedHandoffsJob(f"{_place(device, policy_index)}: handoff {some[0]}", device, policy_index, some)
+        for some in groups(handoffs, PARTITIONS_MAX):
+            yield PackedHandoffsJob(f"{place(device, policy_index)}: handoff {some[0]}", device, policy_index, some)
         yield from self._comparison_jobs(device, policy_index, to_exchange)
 
     def _comparison_jobs(self, device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[ReplicateJob]:
@@ -279,10 +216,10 @@ class ObjectReplicator:
             yield from _digest_jobs(device, policy_index, partitions)
             return
         # Adjacent partitions are adjacent in the index, so only the groups are shuffled.
-        groups = list(_groups(sorted(partitions), PACKED_PARTITIONS_MAX))
-        self.random.shuffle(groups)
-        for some in groups:
-            yield PackedPrimariesJob(f"{_place(device, policy_index)}: packed {some[0]}", device, policy_index, some)
+        adjacent = list(groups(sorted(partitions), PACKED_PARTITIONS_MAX))
+        self.random.shuffle(adjacent)
+        for some in adjacent:
+            yield PackedPrimariesJob(f"{place(device, policy_index)}: packed {some[0]}", device, policy_index, some)
 
     def _is_packing(self, device: str, policy_index: int) -> bool:
         try:
@@ -296,62 +233,6 @@ class ObjectReplicator:
             return None
         role = role_of(ring.members(partition), lambda node: self.here.is_device(node, device))
         return None if role.is_handoff else role.peers
-
-    def _cache_of(self, device: str, policy_index: int, ring: Ring) -> InSyncCache:
-        """Returns the drive's in-sync cache. A new ring clears it, because it may name different replicas."""
-        if self._cached_rings.get(policy_index) is not ring:
-            self._cached_rings[policy_index] = ring
-            for key in [key for key in self._agreements if key[1] == policy_index]:
-                del self._agreements[key]
-        agreements = self._agreements.get((device, policy_index))
-        if agreements is None:
-            agreements = InSyncCache(self.clock.monotonic, self.random.uniform)
-            self._agreements[device, policy_index] = agreements
-            if self.memory is not None:
-                memory = self._cache_path(self.memory, device, policy_index)
-                agreements.load(memory, partial(self._primaries_with, device, ring))
-        return agreements
-
-    def _primaries_with(self, device: str, ring: Ring, partition: int) -> Sequence[ReplicaLocation]:
-        """Returns a partition's primaries if the drive is one of them, and nothing otherwise.
-
-        A handoff must revert its data, even if the partition was in sync under the previous ring.
-        """
-        found = ring.members(partition)
-        return found if any(self.here.is_device(node, device) for node in found) else ()
-
-    def _cache_path(self, directory: Path, device: str, policy_index: int) -> Path:
-        return directory / f"{self.name}-{device}-{policy_index}.agreements"
-
-    def _scrub(
-        self, device: str, policy_index: int, partitions: list[int], is_written: bool
-    ) -> dict[int, tuple[str, ...]]:
-        if not partitions:
-            return {}
-        engine, place = self.engines[policy_index], DriveDirectories(self.devices.path(device)).data(policy_index)
-        scrubbed_ns = self._scrubbed_ns.setdefault(place, {})
-        # File times are coarse, so the next scrub overlaps this one.
-        now_ns = int((self.clock.now().seconds - STABLE_AFTER_S) * 1e9)
-
-        def look(partition: int, is_quick: bool) -> tuple[tuple[str, ...], int]:
-            since_ns = scrubbed_ns.get(partition)
-            try:
-                found = engine.overlooked(device, policy_index, str(partition), is_quick=is_quick, since_ns=since_ns)
-            except (DomainError, OSError):
-                return (), 1  # The partition then has no change token either, so its job reports the error.
-            scrubbed_ns[partition] = now_ns
-            return found.suffixes, found.looks
-
-        for partition in partitions:
-            scrubbed_ns.setdefault(partition, now_ns)
-        packed = engine.packed(device, policy_index)
-        listed = None if packed is None else set(packed.partitions_with_files())
-        with_files = partitions if listed is None else [each for each in partitions if str(each) in listed]
-        found = dict(self._patrol.walk(place, with_files, look, is_written=is_written))
-        if packed is not None:
-            expired = self._patrol.rotate(f"{place}: packed", partitions, lambda each, _: packed.scrub(str(each)))
-            found = dict(expired) | found
-        return found
 
     def _is_handoff(self, job: ReplicateJob, ring: Ring) -> bool:
         if not isinstance(job, PartitionJob):
@@ -368,7 +249,7 @@ class ObjectReplicator:
         if isinstance(job, MaintenanceJob):
             return job.run(self.engines[job.policy_index], self.threads, self.clock)
         if isinstance(job, ObjectBackfillJob):
-            return self._backfill(job)
+            return job.run(self.catching_up[job.policy_index], self.threads)
         if isinstance(job, DigestExchangeJob):
             return self._exchange_digests(job)
         if isinstance(job, PackedPrimariesJob):
@@ -377,26 +258,9 @@ class ObjectReplicator:
             return self._revert_packed(job)
         return self._compare(job) if isinstance(job, ObjectTokenCheckJob) else self._replicate(job)
 
-    def _backfill(self, job: ObjectBackfillJob) -> Counts:
-        try:
-            run = partial(self.threads.run, job.device)
-            return {STALE_PARTITIONS: self.catching_up[job.policy_index].catch_up(job.device, job.lacking, run)}
-        except OSError as error:
-            _log.warning("job=%s: %s", job.key, error)
-            return {STALE_PARTITIONS: len(job.lacking.partitions), FAILURES: 1}
-
     def _compare(self, job: ObjectTokenCheckJob) -> Counts:
         """Checks the peers' change tokens, and queues jobs for the partitions that have changed."""
-
-        def ask(node: ReplicaLocation, partition: int, question: bytes) -> Reply | NodeFailure:
-            absent = self.absences.of(node)
-            if absent is not None:
-                return absent
-            response = self.calls.stamps(node, job.policy_index, partition, question)
-            self.absences.note(node, response if isinstance(response, NodeFailure) else None)
-            return response
-
-        found = self._agreements[job.device, job.policy_index].compare(job.partitions, ask)
+        found = self._unchanged.check(job, self.calls, self.absences)
         for failure in found.failures:
             _log.warning("job=%s: %s", job.key, failure.reason)
         self._changed.extend(self._comparison_jobs(job.device, job.policy_index, [*found.changed]))
@@ -406,7 +270,7 @@ class ObjectReplicator:
     def _exchange_digests(self, job: DigestExchangeJob) -> Counts:
         matching = self._matching(job)
         counts = Counter(attempted=len(matching), success=len(matching))
-        agreements = self._agreements.get((job.device, job.policy_index))
+        agreements = self._unchanged.cache(job.device, job.policy_index)
         for partition, found in matching.items():
             counts["hashmatch"] += len(found.others)
             if agreements is not None:
@@ -445,7 +309,7 @@ class ObjectReplicator:
         except (DomainError, OSError) as error:
             self._fail(bulk.counts, job, str(error))
             return bulk.counts
-        if (agreements := self._agreements.get((job.device, job.policy_index))) is not None:
+        if (agreements := self._unchanged.cache(job.device, job.policy_index)) is not None:
             for partition, matching in bulk.matching.items():
                 agreements.note(partition, matching.own, matching.others)
         self.random.shuffle(left)
@@ -486,7 +350,7 @@ class ObjectReplicator:
     ) -> None:
         """Pushes a primary's data to the other primaries. If a primary's drive is unavailable, a handoff is used
         instead."""
-        number, agreements = int(job.partition), self._agreements.get((job.device, job.policy_index))
+        number, agreements = int(job.partition), self._unchanged.cache(job.device, job.policy_index)
         before = self._change_token(job)
         if job.overlooked:
             engine = self.engines[job.policy_index]
@@ -525,67 +389,10 @@ class ObjectReplicator:
             agreements.note(number, before, equal)
 
     def _revert(self, job: PartitionJob, primaries: tuple[ReplicaLocation, ...], counts: Counter[str]) -> None:
-        """Pushes a handoff's data to the primaries, and removes the objects that they have confirmed."""
-        counts["handoffs"] += 1
-        engine, run = self.engines[job.policy_index], self.threads.run
-        partition = engine.partition(job.device, job.policy_index, job.partition)
-        with self.threads.holding(job.device, partition.replicating(_LOCK_TIMEOUT_S)):
-            # Hashing removes superseded and reclaimable files, so that they are not offered.
-            old = run(job.device, engine.overlooked, job.device, job.policy_index, job.partition)
-            self._hashes(job, old.suffixes, relist=True)
-            for batch in self._handoff_batches(job, partition):
-                self._revert_batch(job, partition, primaries, batch, counts)
-            if not counts[FAILURES]:
-                is_removed = run(job.device, partition.remove_if_empty)
-                # A partition that had only packed objects has no directory to remove.
-                is_removed = is_removed or (counts["remove"] > 0 and not run(job.device, partition.suffixes))
-                counts["partitions_removed"] += is_removed
-
-    def _handoff_batches(self, job: PartitionJob, partition: StoredPartition) -> Iterator[list[ObjectReplica]]:
-        """Lazily yields the packed objects, and then the others."""
-        packed = self.engines[job.policy_index].packed(job.device, job.policy_index)
-        replicas = [] if packed is None else self.threads.run(job.device, packed.inventory, job.partition)
-        for first in range(0, len(replicas), CONFIRMED_AT_ONCE):
-            yield replicas[first : first + CONFIRMED_AT_ONCE]
-        if packed is not None and self.threads.run(job.device, packed.is_all_packed, job.partition):
-            return
-        seen = {replica.hash_hex for replica in replicas}
-        found = self.deliverer.inventories(job.device, partition, self.threads.run(job.device, partition.suffixes))
-        others = ((suffix, [each for each in listed if each.hash_hex not in seen]) for suffix, listed in found)
-        yield from batches(others, CONFIRMED_AT_ONCE)
-
-    def _revert_batch(
-        self,
-        job: PartitionJob,
-        partition: StoredPartition,
-        primaries: tuple[ReplicaLocation, ...],
-        batch: list[ObjectReplica],
-        counts: Counter[str],
-    ) -> None:
-        confirmed = []
-        for node in primaries:
-            absent = self.absences.of(node)
-            if absent is None:
-                delivery = self.deliverer.confirm(node, job.device, job.subject, batch)
-                self.absences.note(node, delivery.failure)
-            else:
-                delivery = TransferResult(failure=absent)
-            self._note(counts, job, delivery)
-            confirmed.append(delivery.confirmed)
-        needed = confirmations_needed(len(primaries), self.rules.handoff_delete)
-        if by_suffix := removable(batch, confirmed, needed):
-            counts["remove"] += self.threads.run(job.device, self._remove, job, partition, by_suffix)
-
-    def _remove(
-        self, job: PartitionJob, partition: StoredPartition, by_suffix: Mapping[str, list[ObjectReplica]]
-    ) -> int:
-        """Removes confirmed objects, in a native thread. Recent writes whose container update is not yet safe wait for
-        the next pass."""
-        since_ns = partial(unsafe_since, self.fs, DriveDirectories(self.devices.path(job.device)), boot_id())
-        packed = self.engines[job.policy_index].packed(job.device, job.policy_index)
-        if packed is not None:
-            return packed.remove_confirmed(job.partition, list(chain(*by_suffix.values())), since_ns())
-        return sum(partition.remove_confirmed(suffix, replicas, since_ns()) for suffix, replicas in by_suffix.items())
+        drive = DriveDirectories(self.devices.path(job.device))
+        note = partial(self._note, counts, job)
+        handoff = Handoff(job.device, job.subject, drive, self.fs, self.deliverer, self.absences, counts, note)
+        handoff.revert(primaries, self.rules.handoff_delete)
 
     def _remote_hashes(self, node: ReplicaLocation, job: PartitionJob) -> RemoteHashes | NodeFailure:
         absent = self.absences.of(node)
@@ -622,11 +429,7 @@ class ObjectReplicator:
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         self.deliverer.forget_failures()
-        if self.memory is not None:
-            for (device, policy_index), agreements in self._agreements.items():
-                with suppress(OSError):
-                    # The file is in the recon cache, not on the drive.
-                    self.threads.run("", agreements.save, self._cache_path(self.memory, device, policy_index))
+        self._unchanged.save(self.threads)
         for policy in self.policies:
             self.rings.current(policy.index)
         if not any(self.here.has_any_of(ring) for ring in self.rings.seen.values()):
@@ -649,29 +452,14 @@ class ObjectReplicator:
 
 
 def _partition_job(device: str, policy_index: int, partition: int, overlooked: tuple[str, ...] = ()) -> PartitionJob:
-    return PartitionJob(f"{_place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
+    return PartitionJob(f"{place(device, policy_index)}/{partition}", device, policy_index, str(partition), overlooked)
 
 
 def _digest_jobs(
     device: str, policy_index: int, partitions: Sequence[int]
 ) -> Iterator[DigestExchangeJob | PartitionJob]:
-    for some in _groups(partitions, PARTITIONS_MAX):
+    for some in groups(partitions, PARTITIONS_MAX):
         if len(some) == 1:
             yield _partition_job(device, policy_index, some[0])
         else:
-            yield DigestExchangeJob(f"{_place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
-
-
-def _groups(partitions: Sequence[int], size: int) -> Iterator[tuple[int, ...]]:
-    for first in range(0, len(partitions), size):
-        yield tuple(partitions[first : first + size])
-
-
-def _place(device: str, policy_index: int) -> str:
-    return f"{device}/{policy_directory('objects', policy_index)}"
-
-
-def _is_growing(ring: Ring) -> bool:
-    """Returns whether the partition power is being increased. Objects are then linked into two partitions, and must not
-    be moved."""
-    return ring.next_part_power is not None
+            yield DigestExchangeJob(f"{place(device, policy_index)}: {some[0]} and others", device, policy_index, some)
