@@ -7,7 +7,8 @@ those that differ are compared individually (replication/objects/digest_exchange
 first compares and pushes those in bulk (packed.py), which usually leaves nothing for these steps. A handoff pushes
 everything to all primaries and then removes its own replica (handoff.py).
 
-The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move.
+The source of a moving replica (ring/moves.py) acts as a primary until the ring no longer lists the move. Of an
+erasure-coded policy, the replicator only maintains the engine, and leaves the fragments to the reconstructor.
 
 A crash at any point leaves too many replicas, never too few. Digests decide only what is compared, never what is
 removed. See doc/formats/replication.md.
@@ -164,7 +165,7 @@ class ObjectReplicator:
         later: list[ReplicateJob] = []
         for policy in self.policies:
             ring = rings.get(policy.index)
-            if ring is None or not scope.has_policy(policy.index) or is_growing(ring):
+            if ring is None or policy.erasure is not None or not scope.has_policy(policy.index) or is_growing(ring):
                 continue
             for device in devices:
                 yield from backfill_jobs(self.catching_up.get(policy.index), self.here, device, policy.index, ring)
