@@ -6,10 +6,17 @@ Every other module takes these numbers from here, which tests/unit/consistency/t
     quorum_size     1  1  2  2  3    half, rounded up, as in Swift
     majority        1  2  2  3  3    more than half, so that any two majorities share a replica
 
-write_quorum.py and read_quorum.py decide which responses count, and joint_quorum.py how a moving replica counts.
+    scheme                  2+2  3+2  4+2  3+3  5+3  8+4
+    fragment_write_quorum     3    4    5    4    6    9    one more than the data fragments
+    fragment_read_quorum      2    3    4    3    5    8    the data fragments
+
+write_quorum.py, read_quorum.py and fragment_quorum.py decide which responses count, and joint_quorum.py how a moving
+replica counts.
 """
 
 from __future__ import annotations
+
+from objstore.core.policy import ErasureScheme
 
 
 def quorum_size(replica_count: int) -> int:
@@ -29,3 +36,17 @@ def majority(replica_count: int) -> int:
 def required_replicas(replica_count: int, *, is_strong: bool) -> int:
     """Returns the number of replicas that must accept a write before it is acknowledged."""
     return majority(replica_count) if is_strong else quorum_size(replica_count)
+
+
+def fragment_write_quorum(scheme: ErasureScheme) -> int:
+    """Returns the number of drives that must accept a write of an erasure-coded object before it is acknowledged.
+
+    The object then survives the loss of one more drive. The quorum is also a majority, which makes a difference only
+    for a scheme with more parity fragments than data fragments.
+    """
+    return max(scheme.data_fragments + 1, majority(scheme.fragment_count))
+
+
+def fragment_read_quorum(scheme: ErasureScheme) -> int:
+    """Returns the number of drives that a strong read must hear: enough to decode, and one of every majority."""
+    return max(scheme.data_fragments, quorum_size(scheme.fragment_count))

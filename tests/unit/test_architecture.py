@@ -13,7 +13,7 @@ PACKAGE = ROOT / "objstore"
 LAYERS = (
     ("core",),
     ("config", "runtime", "wire"),
-    ("ring", "http", "storage", "db", "cache"),
+    ("ring", "http", "storage", "db", "cache", "erasure"),
     ("authz", "consistency"),
     ("peers", "daemon", "dbserver", "client"),
     ("replication",),
@@ -35,6 +35,7 @@ FENCED = {
     "setproctitle": "runtime/process/current.py",
     "google_crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
+    "pyeclib": "erasure/library.py",
     "ldap3": "middleware/auth/ldap/connection.py",
     "confluent_kafka": "container/passes/notify/senders/kafka.py",
     "amqp": "container/passes/notify/senders/amqp.py",

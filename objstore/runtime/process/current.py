@@ -19,6 +19,8 @@ from setproctitle import setproctitle
 _PR_SET_PDEATHSIG = 1
 _PR_SET_DUMPABLE = 4
 _M_ARENA_MAX = -8
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
+_HEAP_BLOCK_BYTES_MAX, _HEAP_FREE_BYTES_MAX = 8 << 20, 32 << 20
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -85,6 +87,17 @@ def use_one_heap() -> None:
     configure = getattr(_libc, "mallopt", None)
     if configure is not None:
         configure(_M_ARENA_MAX, 1)
+
+
+def keep_large_blocks() -> None:
+    """Makes the C library reuse freed blocks of a few MiB, instead of returning them to the kernel at once.
+
+    trim_heap() still returns them.
+    """
+    configure = getattr(_libc, "mallopt", None)
+    if configure is not None:
+        configure(_M_MMAP_THRESHOLD, _HEAP_BLOCK_BYTES_MAX)
+        configure(_M_TRIM_THRESHOLD, _HEAP_FREE_BYTES_MAX)
 
 
 def trim_heap() -> None:

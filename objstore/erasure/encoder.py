@@ -1,0 +1,75 @@
+"""Encodes an object into sealed fragments, one segment at a time."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import NamedTuple
+
+from objstore.core.policy import ErasureScheme
+from objstore.erasure.header import HEADER_BYTES, sealed_header, write_identity
+from objstore.erasure.library import driver_of
+from objstore.runtime.checksum import EMPTY, combined, crc32c
+
+
+class EncodedFragment(NamedTuple):
+    """A fragment in two pieces, which saves a copy of the payload."""
+
+    header: bytes
+    payload: memoryview
+
+
+class Encoder:
+    """Encodes one object. Every segment but the last must have the scheme's segment size.
+
+    size: The bytes of the object so far.
+    archive_crcs: The CRC32C of each archive so far, by index.
+    """
+
+    __slots__ = ("_md5", "_scheme", "archive_crcs", "size")
+
+    def __init__(self, scheme: ErasureScheme) -> None:
+        self._scheme = scheme
+        self._md5 = hashlib.md5(usedforsecurity=False)
+        self.size = 0
+        self.archive_crcs = [EMPTY] * scheme.fragment_count
+
+    @property
+    def etag(self) -> str:
+        """The MD5 of the object so far."""
+        return self._md5.hexdigest()
+
+    def encode(self, segment: bytes) -> list[EncodedFragment]:
+        """Returns the fragments of the next segment, by index."""
+        number, rest = divmod(self.size, self._scheme.segment_size)
+        assert rest == 0 and 0 < len(segment) <= self._scheme.segment_size
+        self._md5.update(segment)
+        self.size += len(segment)
+        fragments, crcs = _sealed(self._scheme, segment, number, self._md5.digest())
+        self.archive_crcs = [
+            combined("crc32c", crc32c(header, before), crc, len(payload))
+            for before, (header, payload), crc in zip(self.archive_crcs, fragments, crcs, strict=True)
+        ]
+        return fragments
+
+
+def encode_whole(scheme: ErasureScheme, body: bytes, etag: str) -> list[bytes]:
+    """Returns the archives of an object that is in memory, by index. `etag` is the MD5 of the body."""
+    if not body:
+        return [b""] * scheme.fragment_count
+    if len(body) <= scheme.segment_size:
+        return [header + payload for header, payload in _sealed(scheme, body, 0, bytes.fromhex(etag))[0]]
+    encoder, step = Encoder(scheme), scheme.segment_size
+    segments = [encoder.encode(body[start : start + step]) for start in range(0, len(body), step)]
+    return [b"".join(header + payload for header, payload in archive) for archive in zip(*segments, strict=True)]
+
+
+def _sealed(scheme: ErasureScheme, segment: bytes, number: int, md5: bytes) -> tuple[list[EncodedFragment], list[int]]:
+    """Returns the fragments of a segment and the CRC32Cs of their payloads."""
+    fragments = driver_of(scheme).encode(segment)
+    payloads = [memoryview(fragment)[HEADER_BYTES:] for fragment in fragments]
+    crcs = [*map(crc32c, payloads)]
+    identity = write_identity(md5, crcs[: scheme.data_fragments])
+    return [
+        EncodedFragment(sealed_header(fragment, identity, number, crc), payload)
+        for fragment, payload, crc in zip(fragments, payloads, crcs, strict=True)
+    ], crcs
