@@ -1449,6 +1449,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "objstore.runtime.concurrency.timed_calls": {"within": "call_with_timeout"},
     "objstore.runtime.concurrency.watch": {"Signal": "ManualWatch"},
+    "objstore.runtime.disk.cached_fs": {"pread_releasing_hub": "objstore.compatibility.retired:pread_releasing_hub"},
     "objstore.runtime.disk.change_tokens": {"SETTLED_S": "STABLE_AFTER_S", "stamp_of": "change_token_of"},
     "objstore.runtime.disk.device_threads": {
         "SLOW_S": "objstore.compatibility.retired:SLOW_S",

@@ -15,6 +15,7 @@ from objstore.object.response_body import BodyChecker, Quarantine, verified_byte
 from objstore.object.settings import ObjectServerSettings
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.disk.guarded_devices import GuardedDevices
 from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import StoredObject
@@ -109,3 +110,8 @@ def expiration(delete_at: str) -> str:
     """Returns x-amz-expiration for an object with this X-Delete-At. s3/expiration.py now builds that header."""
     moment = Timestamp(int(delete_at) * 100_000).http_date if delete_at.isdigit() else ""
     return f'expiry-date="{moment}", rule-id="X-Delete-At"'
+
+
+def pread_releasing_hub(fd: int, count: int, offset: int) -> bytes:
+    """Calls GreenFs.read_at()."""
+    return GreenFs().read_at(fd, count, offset)

@@ -48,7 +48,7 @@ class _Kind:
     """The factories of one kind of engine. An optional capability is None if the engine lacks it."""
 
     engine: Callable[[EngineContext], Engine]
-    local_reader: Callable[[str, int], CachedReader] | None = None
+    local_reader: Callable[[str, int, Fs | None], CachedReader] | None = None
 
 
 def engines_for(policies: Policies, context: EngineContext) -> Engines:
@@ -60,12 +60,18 @@ def engines_for(policies: Policies, context: EngineContext) -> Engines:
     return {policy.index: made[policy.engine] for policy in policies}
 
 
-def local_readers_for(policies: Policies) -> dict[int, Callable[[str, int], CachedReader]]:
+def local_readers_for(policies: Policies, fs: Fs | None = None) -> dict[int, Callable[[str, int], CachedReader]]:
     """Returns a factory for each policy whose engine supports local reads, by the policy's index.
 
     A factory takes the path of a drive and the index of the policy. It does not touch the drive.
+
+    fs: The file system for the reads that may have to wait for a drive.
     """
-    return {policy.index: make for policy in policies if (make := _KINDS[policy.engine].local_reader) is not None}
+
+    def with_fs(make: Callable[[str, int, Fs | None], CachedReader]) -> Callable[[str, int], CachedReader]:
+        return lambda drive_path, policy_index: make(drive_path, policy_index, fs)
+
+    return {policy.index: with_fs(make) for policy in policies if (make := _KINDS[policy.engine].local_reader)}
 
 
 def _file_engine(context: EngineContext) -> Engine:

@@ -40,6 +40,7 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.drive_guards import guarding
+from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address
 from objstore.storage.address import ObjectAddress
@@ -83,7 +84,7 @@ class LocalObjects:
         self._drives = drives
         self._local: dict[tuple[str, int, str, int], LocalDrive] = {}
         self._secrets = secrets
-        self._readers = local_readers_for(policies or Policies.single())
+        self._readers = local_readers_for(policies or Policies.single(), GreenFs())
         self._recent = LocalResponseCache()
         self._thread = ReadingThread()
         self._declined: BackendRequest | None = None

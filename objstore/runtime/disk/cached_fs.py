@@ -10,7 +10,6 @@ import errno
 import os
 
 from objstore.runtime.disk.fs import Fs
-from objstore.runtime.host.kernel import read_cached
 
 _OPENAT2 = 437
 """This number is the same on every architecture that Python runs on (Linux, scripts/syscall.tbl)."""
@@ -63,27 +62,6 @@ class CachedFs(Fs):
         except OSError as error:
             return error.errno == errno.EAGAIN
         return True
-
-
-def pread_releasing_hub(fd: int, count: int, offset: int) -> bytes:
-    """Reads like os.pread. If the data is not in memory, it first releases a hub that is blocked for this thread."""
-    buffer = bytearray(count)
-    try:
-        if read_cached(fd, memoryview(buffer), offset) == count:
-            return bytes(buffer)
-        _release_hub()
-    except BlockingIOError:
-        _release_hub()
-    except OSError:
-        pass  # Not every file system has non-blocking reads, and any other error will recur.
-    return os.pread(fd, count, offset)
-
-
-def _release_hub() -> None:
-    # Commands such as `objstore status` read packed logs too, and must start without loading eventlet.
-    from objstore.runtime.green import release_hub
-
-    release_hub()
 
 
 def is_local(path: str) -> bool:

@@ -150,6 +150,9 @@ class Fs:
             data += piece
         return data
 
+    def read_at(self, fd: int, count: int, offset: int) -> bytes:
+        return os.pread(fd, count, offset)
+
     def open_read(self, path: str) -> int:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
 

@@ -1,6 +1,7 @@
 """The file system of servers and daemons, whose disk calls run in the threads of each drive (device_threads.py).
 
-A thread unblocks the hub before it waits for a sync or a lock. Related syncs are submitted together.
+A thread unblocks the hub before it waits for a sync, a lock or data that is not in memory. Related syncs are submitted
+together.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from objstore.core.errors import LockTimeout
 from objstore.runtime import green
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sync import sync_all
+from objstore.runtime.host.kernel import read_cached
 
 
 class GreenFs(Fs):
@@ -23,6 +25,18 @@ class GreenFs(Fs):
         super().__init__(_pause)
         self._queues: weakref.WeakValueDictionary[str, _Queue] = weakref.WeakValueDictionary()
         self._queues_lock = threading.Lock()
+
+    def read_at(self, fd: int, count: int, offset: int) -> bytes:
+        buffer = bytearray(count)
+        try:
+            if read_cached(fd, memoryview(buffer), offset) == count:
+                return bytes(buffer)
+            green.release_hub()
+        except BlockingIOError:
+            green.release_hub()
+        except OSError:
+            pass  # Not every file system has non-blocking reads, and any other error will recur.
+        return os.pread(fd, count, offset)
 
     def sync(self, fd: int) -> None:
         green.release_hub()

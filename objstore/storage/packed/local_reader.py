@@ -60,9 +60,11 @@ class PackedReader:
     """The CachedReader of a drive with files, a log or both. It goes by what it finds there, not by the configuration.
 
     It opens only files that the kernel has cached. With a log, it may wait for the index or a directory.
+
+    log_fs: The file system through which the log is read.
     """
 
-    def __init__(self, drive_path: str, policy_index: int) -> None:
+    def __init__(self, drive_path: str, policy_index: int, log_fs: Fs | None = None) -> None:
         self.generation = 0
         self.has_directories = True
         self._fs = CachedFs()
@@ -70,7 +72,7 @@ class PackedReader:
         self._top = layout.data(policy_index)
         self._log_directory = layout.packed(policy_index)
         self._witness = witness_path(self._log_directory)
-        self._log = ReadOnlyLog(Fs(), self._log_directory, IDLE_S)
+        self._log = ReadOnlyLog(log_fs or Fs(), self._log_directory, IDLE_S)
         # A reference to the view would keep its files open.
         self._seen: Callable[[], LogView | None] = lambda: None
         self._doubted: Head | None = None

@@ -11,7 +11,6 @@ import threading
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from objstore.runtime.disk.cached_fs import pread_releasing_hub
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness
 from objstore.storage.packed.index import Index, index_path, key_range
@@ -137,7 +136,7 @@ class LogView:
         if file is None:
             raise DamagedObject(f"the volume of the record {name.decode()} is missing")
         offset = position & OFFSET_MASK
-        return decode(pread_releasing_hub(file.fd, size, offset), offset, key, name)
+        return decode(self._fs.read_at(file.fd, size, offset), offset, key, name)
 
     def volume_file(self, number: int) -> Descriptor | None:
         """Returns a volume that is open for reading, or None if it does not exist."""

@@ -12,7 +12,7 @@ from objstore.peers.local.objects import BODY_BYTES_AT_MOST, LocalObjects, Serve
 from objstore.peers.local.response_cache import LocalResponseCache
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import SystemClock
-from objstore.runtime.disk import cached_fs
+from objstore.runtime.disk import green_fs
 from objstore.runtime.disk.cached_fs import CachedFs
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -199,8 +199,8 @@ def test_the_hub_is_released_before_a_record_is_read_from_the_disk(tmp_path, loc
     assert packing_node(tmp_path).put("/sdb1/0/a/c/o", b"cold").status == 201
     local = LocalObjects({NODE.address: ServerDrives(Devices(tmp_path, False), str(tmp_path))}, SECRETS)
     releases = []
-    monkeypatch.setattr(cached_fs, "read_cached", not_in_memory)
-    monkeypatch.setattr(cached_fs, "_release_hub", lambda: releases.append("released"))
+    monkeypatch.setattr(green_fs, "read_cached", not_in_memory)
+    monkeypatch.setattr(green_fs.green, "release_hub", lambda: releases.append("released"))
     assert local.respond(NODE, BackendRequest("GET", "/0/a/c/o", [])).body == b"cold"
     assert releases == ["released"]
 
