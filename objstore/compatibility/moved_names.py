@@ -1527,6 +1527,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.storage.files.replica": {"Replica": "ObjectReplica", "Times": "ObjectTimestamps"},
     "objstore.storage.files.scrub": {"Overlooked": "ScrubResult", "overlooked": "scrub_partition"},
     "objstore.storage.files.writer": {"NamedLater": "AnonymousFile"},
+    "objstore.storage.inspection": {"packed_count": "objstore.compatibility.retired:packed_count"},
     "objstore.storage.integrity": {
         "body_verdict": "body_problem",
         "client_verdict": "client_checksum_problem",
@@ -1787,6 +1788,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "MemoryEngine.mark": "objstore.compatibility.retired:mark",
         "MemoryEngine.unkept": "unresolved_promises",
     },
+    "objstore.storage.packed.inspection": {"PackedInspector.count": "objstore.compatibility.retired:inspector_count"},
     "objstore.storage.promises": {"Promise.holds_off": "blocks_others"},
 }
 """For each current module, the old names of methods and attributes ("Class.old") and their replacements."""

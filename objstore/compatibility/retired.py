@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, TypeVar
 
 from objstore.config.cluster import Cluster
@@ -15,15 +16,17 @@ from objstore.object.response_body import BodyChecker, Quarantine, verified_byte
 from objstore.object.settings import ObjectServerSettings
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.disk.guarded_devices import GuardedDevices
-from objstore.storage.drive import ReplicationSlots
+from objstore.storage.drive import PACKED, ReplicationSlots
 from objstore.storage.engine import StoredObject
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.partitions import PartitionDirectories
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.outbox.store import IntentMarker, Outbox
+from objstore.storage.packed.local_reader import ReadOnlyLog
 
 T = TypeVar("T")
 
@@ -115,3 +118,14 @@ def expiration(delete_at: str) -> str:
 def pread_releasing_hub(fd: int, count: int, offset: int) -> bytes:
     """Calls GreenFs.read_at()."""
     return GreenFs().read_at(fd, count, offset)
+
+
+def packed_count(top: Path) -> int:
+    """Returns the number of objects that have packed records, including tombstones. Raises OSError."""
+    view = ReadOnlyLog(Fs(), str(top / PACKED)).view()
+    return 0 if view is None else view.sums(0, 0)[0]
+
+
+def inspector_count(inspector: object, top: Path) -> int:
+    """Calls packed_count()."""
+    return packed_count(top)

@@ -87,11 +87,6 @@ def read_file(path: Path) -> StoredFile:
     return _PACKED.read_copy(path) if path.suffix == COPY_SUFFIX else _FILES.read_file(path)
 
 
-def packed_count(top: Path) -> int:
-    """Returns the number of objects that have packed records, including tombstones. Raises OSError."""
-    return _PACKED.count(top)
-
-
 def packed_records(drive: Path, policy_index: int, hash_hex: str) -> list[PackedRecord]:
     """Returns the live packed records of an object, the oldest first. Raises DamagedObject or OSError."""
     return _PACKED.records(drive, policy_index, hash_hex)

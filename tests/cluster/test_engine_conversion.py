@@ -12,7 +12,6 @@ from contextlib import contextmanager
 import pytest
 
 from objstore.config.cluster import load_cluster
-from objstore.storage.inspection import packed_count
 from tests.cluster.test_server_commands import Unit
 from tests.support.cluster import STORAGE_KINDS, TODAY, Cluster, is_alive, objstore, until
 from tests.support.drive_objects import DriveObjects, hash_directories
@@ -106,7 +105,7 @@ def assert_stored_as(target, drives):
         files = [objects.parts(partition, name) for partition, name, _ in hash_directories(f"{drive}/objects")]
         sizes = {parts.data_size() for parts in files if parts.files}
         if target == "packed":
-            assert packed_count(drive / "objects") and sizes <= {LARGE_BYTES}
+            assert DriveObjects(drive).packed_count() and sizes <= {LARGE_BYTES}
         else:
             assert not (drive / "objects" / "packed").exists() and sizes - {LARGE_BYTES}
 

@@ -34,6 +34,10 @@ class DriveObjects:
         """Returns every object that has a directory or a record, including deleted ones."""
         return sorted({*_patiently(self._packed), *((part, name) for part, name, _ in hash_directories(self._top))})
 
+    def packed_count(self) -> int:
+        """Returns the number of objects that have a record, including deleted ones."""
+        return len(_patiently(self._packed))
+
     def parts(self, partition: object, hash_hex: str) -> ObjectParts:
         directory = f"{self._top}/{partition}/{hash_hex[-3:]}/{hash_hex}"
         return _patiently(lambda: look_up(Fs(), self._log.view, bytes.fromhex(hash_hex), directory))

@@ -36,10 +36,6 @@ class PackedInspector:
         directory = str(top / PACKED)
         return list(_partitions(directory, Fs().content(f"{directory}/{HEAD}"))) if os.path.lexists(directory) else []
 
-    def count(self, top: Path) -> int:
-        view = ReadOnlyLog(Fs(), str(top / PACKED)).view()
-        return 0 if view is None else view.sums(0, 0)[0]
-
     def estimated_bytes(self, top: Path, sampled: int, entries_max: int) -> int | None:
         try:
             volumes = present_volumes(str(top / PACKED)).values()

@@ -10,6 +10,7 @@ from objstore.storage import inspection
 from objstore.storage.engine import Absent
 from objstore.storage.packed.local_reader import PackedReader
 from objstore.storage.packed.records import BODY_BYTES_MAX
+from tests.support.drive_objects import DriveObjects
 from tests.support.objects import directory_of, make_address, make_disk_engine, make_packed_engine, put, ts
 from tests.support.packed import LARGE, NOW, address, body_of, convert, log_directory, maintain, remove_index, store
 
@@ -19,7 +20,7 @@ def files(root):
 
 
 def packed_count(root):
-    return inspection.packed_count(root / "sda" / "objects")
+    return DriveObjects(root / "sda").packed_count()
 
 
 def fill(engine):
