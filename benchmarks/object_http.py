@@ -186,13 +186,13 @@ def measure(label: str, pid: int, action: Callable[[], None], seconds: float, co
 def run(driver: Driver, pid: int, options: argparse.Namespace) -> None:
     for number in range(100):
         driver.put(f"kept-{number}")
-    turn, doomed = iter(range(1 << 60)), iter(range(1 << 60))
+    turn, deletions = iter(range(1 << 60)), iter(range(1 << 60))
     small: list[tuple[str, Callable[[], None]]] = [
         ("GET 4 KiB", lambda: driver.get(f"kept-{next(turn) % 100}")),
         ("HEAD", lambda: driver.get(f"kept-{next(turn) % 100}", "HEAD")),
         ("PUT 4 KiB new", lambda: driver.put(driver.fresh())),
         ("PUT 4 KiB over", lambda: driver.put(f"kept-{next(turn) % 100}")),
-        ("DELETE", lambda: driver.delete(f"doomed{next(doomed)}")),
+        ("DELETE", lambda: driver.delete(f"deleted{next(deletions)}")),
     ]
     large: list[tuple[str, Callable[[], None]]] = [
         ("PUT 64 MiB", lambda: driver.put_large("large")),
@@ -203,8 +203,8 @@ def run(driver: Driver, pid: int, options: argparse.Namespace) -> None:
             if options.only in label:
                 if label == "DELETE":
                     # Create at least as many objects as the measurement can delete.
-                    for number in range(next(doomed), next(doomed) + int(options.seconds * 2000)):
-                        driver.put(f"doomed{number}")
+                    for number in range(next(deletions), next(deletions) + int(options.seconds * 2000)):
+                        driver.put(f"deleted{number}")
                 measure(label, pid, action, options.seconds, options.connections)
         for label, action in large:
             if options.only in label:

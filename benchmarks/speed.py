@@ -184,8 +184,8 @@ class Site:
         def some_small(number: int) -> None:
             self._ensure("read", self._small("PUT", working_set, BODY_4K))
 
-        def doomed(number: int) -> None:
-            self._ensure(f"doomed{number}", self._small("PUT", self._names(f"doomed{number}", writes), BODY_4K))
+        def fill_for_deletion(number: int) -> None:
+            self._ensure(f"deleted{number}", self._small("PUT", self._names(f"deleted{number}", writes), BODY_4K))
 
         def listing(number: int) -> None:
             self._ensure("listing", self._small("PUT", self._names("row", LISTING_ROWS), b"", "listing"))
@@ -212,7 +212,7 @@ class Site:
                   lambda number: self._small("PUT", self._names(f"new{number}", writes), BODY_4K, If_None_Match="*"),
                   plain="put-4k"),
             Bench("delete", "DELETE", Budget(2.5, 500, "op"), 1,
-                  lambda number: self._small("DELETE", self._names(f"doomed{number}", writes)), doomed),
+                  lambda number: self._small("DELETE", self._names(f"deleted{number}", writes)), fill_for_deletion),
             Bench("listing", "JSON listing, page of 10,000", Budget(60, None, "op"), 1, page, listing),
             Bench("busy-listing", "the same during writes, including their CPU", Budget(120, None, "op"), 1, page,
                   written_listing, writer.stop, plain="listing"),

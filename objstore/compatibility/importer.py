@@ -95,8 +95,10 @@ class _AmendingLoader(SourceFileLoader):
         for qualified, new in FIELDS.get(self.name, {}).items():
             owner, _, old = qualified.partition(".")
             found = getattr(module, owner)
-            setattr(found, old, _OldAttribute(f"{self.name}.{qualified}", new))
-            found.__init__ = _with_old_keyword(found.__init__, f"{self.name}.{owner}", old, new)
+            holder, key = (found, "__init__") if isinstance(found, type) else (module, owner)
+            if holder is found:
+                setattr(found, old, _OldAttribute(f"{self.name}.{qualified}", new))
+            setattr(holder, key, _with_old_keyword(getattr(holder, key), f"{self.name}.{owner}", old, new))
         for name, released in ARGUMENTS.get(self.name, {}).items():
             found = getattr(module, name)
             holder, key = (found, "__init__") if isinstance(found, type) else (module, name)

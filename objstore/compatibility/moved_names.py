@@ -1838,6 +1838,7 @@ FIELDS: dict[str, dict[str, str]] = {
         "NodeState.voteless": "stale_partitions",
         "ObservedNode.voteless": "stale_partitions",
     },
+    "objstore.s3.operations.deletions": {"remove.doomed": "target"},
 }
-"""For each current module, the old names of constructor parameters ("Class.old") and their replacements. An attribute
-of the same name is renamed with its parameter."""
+"""For each current module, the old names of parameters ("Class.old" or "function.old") and their replacements. An
+attribute of the same name is renamed with the parameter of its constructor."""

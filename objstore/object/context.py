@@ -91,10 +91,10 @@ class ObjectContext:
         return self.threads.read_short(address.device, self._stat, address)
 
     def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        vote, stored = self.read_vouched(address, self.engine(address).open)
+        sync_headers, stored = self.read_vouched(address, self.engine(address).open)
         if not isinstance(stored, Absent):
             stored.close()
-        return vote, stored
+        return sync_headers, stored
 
     def primaries(self, address: ObjectAddress) -> dict[str, str]:
         """Returns the header that lists the object's primaries.

@@ -42,7 +42,7 @@ def make_replicator(
     peers = DatabasePeers(ConnectionPool(), conn_timeout_s=settings.conn_timeout, node_timeout_s=settings.node_timeout)
     ip, port = surroundings.address
     databases, clock = Databases(kind, logger), surroundings.clock
-    votes = SyncStateStore(
+    sync_states = SyncStateStore(
         surroundings.devices.root, settings.recon_directory, kind.datadir, clock, settings.reclaim_age
     )
     return DatabaseReplicator(
@@ -64,7 +64,7 @@ def make_replicator(
         logger=logger,
         options=DatabaseReplicationOptions(settings.reclaim_age, settings.handoffs_only, settings.handoff_delete),
         memory=settings.recon_directory,
-        catching_up=Backfill(votes, databases.fs, clock, peers.catch_up),
+        catching_up=Backfill(sync_states, databases.fs, clock, peers.catch_up),
     )
 
 

@@ -76,20 +76,20 @@ class DeletedObject:
     is_marker: bool
 
 
-def remove(call: S3Call, doomed: DeleteTarget) -> DeletedObject:
+def remove(call: S3Call, target: DeleteTarget) -> DeletedObject:
     """Deletes one object or version if its conditions hold. Raises S3Error."""
-    query = query_of_version(doomed.version_id)
-    condition = _Guard(call, doomed) if doomed.condition.is_any else None
+    query = query_of_version(target.version_id)
+    condition = _Guard(call, target) if target.condition.is_any else None
     if condition is not None:
         replace(condition, sees_markers=True).check()
     if call.target.key is None:
         facts = {CONDITION: condition.refusal} if condition is not None else None
-        response = call.subrequest("DELETE", key=doomed.key, query=query, facts=facts)
+        response = call.subrequest("DELETE", key=target.key, query=query, facts=facts)
     else:
         response = call.forward("DELETE", query=query, condition=condition)
     # A missing object counts as deleted unless an ETag was required. An object that was replaced concurrently counts as
     # deleted if the request has no condition.
-    is_gone = response.status == HTTPStatus.NOT_FOUND and doomed.condition.etag is None
+    is_gone = response.status == HTTPStatus.NOT_FOUND and target.condition.etag is None
     is_replaced = response.status == HTTPStatus.CONFLICT and condition is None
     if not (response.is_success or is_gone or is_replaced):
         raise call.failure(response)
@@ -106,11 +106,11 @@ class _Guard(conditions.Precondition):
     """
 
     call: S3Call
-    doomed: DeleteTarget
+    target: DeleteTarget
     sees_markers: bool = False
 
     def judge(self, facts: conditions.EnvironEntries) -> None:
-        condition, version_id = self.doomed.condition, self.doomed.version_id
+        condition, version_id = self.target.condition, self.target.version_id
         if version_id is None:
             self._check_version(condition, None, facts)
         else:
@@ -122,7 +122,7 @@ class _Guard(conditions.Precondition):
     ) -> None:
         if not condition.is_any:
             return
-        call, key = self.call, self.doomed.key
+        call, key = self.call, self.target.key
         query = query_of_version(version_id)
         response = call.subrequest("HEAD", key=key, query=query, headers={"x-newest": "true"}, facts=facts)
         response.discard()

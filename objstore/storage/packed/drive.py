@@ -154,8 +154,8 @@ class PolicyDrive:
     def remove_files(self, address: ObjectAddress, names: Collection[str]) -> None:
         """Durably removes those of an object's files that have these names, with their overflow files."""
         present = file_names(self.directory(address.partition, address.hash_hex))
-        if doomed := [name for name in present if name in names or overflow_owner(name) in names]:
-            removal.remove_superseded(self.fs, f"{self.top}/{address.partition}", address.hash_hex, doomed)
+        if superseded := [name for name in present if name in names or overflow_owner(name) in names]:
+            removal.remove_superseded(self.fs, f"{self.top}/{address.partition}", address.hash_hex, superseded)
 
     def quarantine_if(self, address: ObjectAddress, is_corrupt: Callable[[ObjectParts], bool]) -> str | None:
         """Quarantines both forms of an object if is_corrupt() confirms that under the lock. Returns its new place."""

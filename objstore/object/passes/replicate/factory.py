@@ -63,11 +63,11 @@ def factory(surroundings: DaemonContext[ObjectReplicatorSettings]) -> ObjectRepl
 
     def catching_up(policy_index: int) -> Backfill:
         datadir = policy_directory("objects", policy_index)
-        votes = SyncStateStore(
+        sync_states = SyncStateStore(
             devices.root, settings.recon_directory, datadir, surroundings.clock, settings.reclaim_age
         )
         return Backfill(
-            votes, fs, surroundings.clock, lambda node, *arguments: calls.catch_up(node, policy_index, *arguments)
+            sync_states, fs, surroundings.clock, lambda node, *arguments: calls.catch_up(node, policy_index, *arguments)
         )
 
     return ObjectReplicator(

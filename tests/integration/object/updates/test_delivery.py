@@ -285,14 +285,14 @@ class TestAnnouncedRows:
 
     def test_a_change_that_fails_keeps_nobody_waiting(self, clock, peer):
         delivery, made = delivery_to(peer, clock, 60.0, gather_s=30.0), Future()
-        doomed = spawn(change, delivery, 1, made)
+        failing = spawn(change, delivery, 1, made)
         sleep(0)
         first = spawn(delivery.deliver, TARGET, row(2))
         sleep(0)
         made.fail(OSError("the disk is full"))
         assert first.join()
         with pytest.raises(OSError, match="full"):
-            doomed.join()
+            failing.join()
         assert [call[1][-2:] for call in peer.calls] == ["o2"]
 
     def test_who_is_killed_while_it_waits_for_them_hands_over(self, clock, peer):
