@@ -29,9 +29,9 @@ from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
 from objstore.wire.request import POLICY_INDEX
 
 T = TypeVar("T")
-_USER_METADATA = ("HTTP_X_OBJECT_META_", "HTTP_X_OBJECT_TRANSIENT_SYSMETA_")
-_METADATA = (*_USER_METADATA, "HTTP_X_OBJECT_SYSMETA_")
-_METADATA_NAMES = tuple(map(header_name, _METADATA))
+_HEADER_KEYS = ("HTTP_", "CONTENT_")
+_USER_METADATA = ("x-object-meta-", "x-object-transient-sysmeta-")
+_METADATA = (*_USER_METADATA, "x-object-sysmeta-")
 _NEVER_KEPT = frozenset({"content-length", "etag", "deleted", CRC_HEADER})
 
 
@@ -134,33 +134,29 @@ class ObjectContext:
         These are metadata, allowed_headers and the headers listed in X-Backend-Replication-Headers. The proxy forwards
         all client headers, so no others may be stored.
         """
-        environ = request.environ
-        prefixes = _METADATA if with_sysmeta else _USER_METADATA
-        kept = {header_name(key): value for key, value in environ.items() if key.startswith(prefixes)}
-        others = environ.keys() & self._allowed_keys
-        replicated = request.header(REPLICATED_HEADERS)
-        if replicated:
-            others.update(environ_key(name) for name in replicated.split())
-        for key in others:
-            if value := environ.get(key):
-                kept[header_name(key)] = value
-        for name in _NEVER_KEPT & kept.keys():
-            del kept[name]
-        return kept
+        others = self._allowed_names
+        if replicated := request.header(REPLICATED_HEADERS):
+            others |= {header_name(environ_key(name)) for name in replicated.split()} - _NEVER_KEPT
+        headers = {header_name(key): value for key, value in request.environ.items() if key.startswith(_HEADER_KEYS)}
+        return _select(headers, _METADATA if with_sysmeta else _USER_METADATA, others)
 
     def record_headers_to_store(self, headers: Mapping[str, str]) -> dict[str, str]:
         """Works like headers_to_store() for the record of a PUT, and includes its content type and ETag."""
-        others = self._kept_of_records
-        return {
-            name: value
-            for name, value in headers.items()
-            if (value and name in others) or (name.startswith(_METADATA_NAMES) and name not in _NEVER_KEPT)
-        }
+        return _select(headers, _METADATA, self._record_names)
 
     @cached_property
-    def _kept_of_records(self) -> frozenset[str]:
-        return frozenset(map(header_name, self._allowed_keys)) - _NEVER_KEPT | {CONTENT_TYPE, ETAG}
+    def _allowed_names(self) -> frozenset[str]:
+        return frozenset(header_name(environ_key(name)) for name in self.settings.allowed_headers) - _NEVER_KEPT
 
     @cached_property
-    def _allowed_keys(self) -> frozenset[str]:
-        return frozenset(map(environ_key, self.settings.allowed_headers))
+    def _record_names(self) -> frozenset[str]:
+        return self._allowed_names | {CONTENT_TYPE, ETAG}
+
+
+def _select(headers: Mapping[str, str], prefixes: tuple[str, ...], others: frozenset[str]) -> dict[str, str]:
+    """Returns the metadata that has one of the prefixes, and those of the other headers that are not empty."""
+    return {
+        name: value
+        for name, value in headers.items()
+        if (value and name in others) or (name.startswith(prefixes) and name not in _NEVER_KEPT)
+    }
