@@ -8,17 +8,18 @@ gets no further requests, because after a network partition the kernel's retrans
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from functools import partial
 
-from objstore.http.client.connection import Address, PeerConnection, ResponseSource
+from objstore.http.client.connection import Address, PeerConnection
 from objstore.http.client.errors import BadResponse, PeerBroken
+from objstore.http.client.shared_call import SharedCall
 from objstore.http.client.upgrades import IDLE_S, UpgradedConnections
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.protocol.lines import LINE_BYTES_AT_MOST, LineError, LineScanner
 from objstore.http.transport.stream import PeerStream
 from objstore.runtime import green
-from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
+from objstore.runtime.concurrency.watch import ManualWatch
 from objstore.runtime.green import monotonic
 from objstore.wire.consistency.times import PROTOCOL, TIMES, parse_response, request_line
 
@@ -121,13 +122,10 @@ class _Line:
             green.call_after(0, partial(call.complete, None))
 
 
-class TimesCall:
+class TimesCall(SharedCall):
     """One request, with the interface of a PeerConnection (http/client/connection.py)."""
 
-    __slots__ = ("asked_s", "watch", "_line", "_response_line", "_is_complete")
-
-    is_reused = True
-    has_answer_begun = False
+    __slots__ = ("asked_s", "_line", "_response_line", "_is_complete")
 
     def __init__(self, line: _Line) -> None:
         self.watch = ManualWatch()
@@ -166,18 +164,7 @@ class TimesCall:
             raise BadResponse(str(error)) from None
         return ResponseHead(status, "", headers, 0, False, True)
 
-    def wait_for_head(self, deadline_s: float, others: Sequence[ResponseSource] = ()) -> bool:
-        return wait_any_readable([self.watch, *[other.watch for other in others]], deadline_s)
-
-    def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
-        return b""
-
-    def release(self) -> None:
-        """Does nothing, because other calls continue to use the connection."""
-
     def close(self) -> None:
         if not self._is_complete:
             self._is_complete = True
             self._line.give_up(self)
-
-    abort = close

@@ -12,9 +12,10 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any
 
-from objstore.http.client.connection import PeerConnection, ResponseSource
+from objstore.http.client.connection import PeerConnection
 from objstore.http.client.errors import PeerBroken
 from objstore.http.client.round_pacer import RoundPacer
+from objstore.http.client.shared_call import SharedCall
 from objstore.http.client.upgrades import IDLE_S, UpgradedConnections
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.transport.queued_sender import QueuedSender
@@ -256,16 +257,14 @@ def wait_for_results(calls: Sequence[RecordCall], timeout_s: float) -> None:
         wait_any_readable((wait.watch,), monotonic() + timeout_s)
 
 
-class RecordConnection:
+class RecordConnection(SharedCall):
     """A submitted record with the interface of a PeerConnection (http/client/connection.py).
 
     A declined record looks like an idle connection that has died, so its caller sends the HTTP request on a new one.
     """
 
-    __slots__ = ("watch", "_call")
+    __slots__ = ("_call",)
 
-    is_reused = True
-    has_answer_begun = False
     is_quiet = False
 
     def __init__(self, call: RecordCall) -> None:
@@ -286,14 +285,3 @@ class RecordConnection:
         if self._call.status is None:
             return None
         return ResponseHead(self._call.status, "", self._call.headers, 0, False, True)
-
-    def wait_for_head(self, deadline_s: float, others: Sequence[ResponseSource] = ()) -> bool:
-        return wait_any_readable([self.watch, *[other.watch for other in others]], deadline_s)
-
-    def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
-        return b""
-
-    def close(self) -> None:
-        """Does nothing, because other records continue to use the channel."""
-
-    release = abort = close
