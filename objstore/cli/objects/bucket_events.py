@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 
 from objstore.admin.buckets.s3_client import S3Client, response_document
 from objstore.cli.login import add_arguments as add_login
+from objstore.cli.objects.bucket_rules import RuleActions, check_options
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.core.events.rules import EVENT_TYPES, NotificationRule
@@ -49,13 +50,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    for name, actions in _ACTIONS_OF_OPTION.items():
-        if getattr(arguments, name) is not None and arguments.action not in actions:
-            raise CommandError(f"--{name} applies only to {' and '.join(actions)}", code=USAGE)
+    check_options(arguments, _ACTIONS_OF_OPTION)
     if arguments.action == "set" and arguments.target is None:
         raise CommandError("set needs --target; see: objstore bucket events targets BUCKET", code=USAGE)
-    if arguments.action == "remove" and (arguments.id is None) == (arguments.all is None):
-        raise CommandError("remove needs either --id ID or --all", code=USAGE)
     return with_s3(arguments, terminal, lambda s3: _ACTIONS[arguments.action](s3, arguments, terminal))
 
 
@@ -87,19 +84,7 @@ def _set(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int
         raise CommandError(printable(f"there is no target {given}; the targets are: {known}"), code=FAILED)
     types = tuple(arguments.event or _GROUPS.values())
     rule = NotificationRule(arguments.id or os.urandom(4).hex(), arn, types, arguments.prefix, arguments.suffix)
-    by_id = {each.id: each for each in (*_read_rules(s3, arguments.bucket), rule)}
-    _write_rules(s3, arguments.bucket, list(by_id.values()))
-    return _show(s3, arguments, terminal)
-
-
-def _remove(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    rules = [] if arguments.all else _read_rules(s3, arguments.bucket)
-    kept = [rule for rule in rules if rule.id != arguments.id]
-    if not arguments.all and len(kept) == len(rules):
-        advice = f"see: objstore bucket events show {arguments.bucket}"
-        raise CommandError(printable(f"there is no rule {arguments.id!r}; {advice}"), code=FAILED)
-    _write_rules(s3, arguments.bucket, kept)
-    return _show(s3, arguments, terminal)
+    return _RULES.put(rule, s3, arguments, terminal)
 
 
 def _targets(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -125,9 +110,10 @@ def _write_rules(s3: S3Client, bucket: str, rules: Sequence[NotificationRule]) -
     s3.request("PUT", bucket, {"notification": ""}, render_notification_rules(rules))
 
 
+_RULES = RuleActions("events", _read_rules, _write_rules, _show)
 _ACTIONS: dict[str, Callable[[S3Client, argparse.Namespace, Terminal], int]] = {
     "show": _show,
     "set": _set,
-    "remove": _remove,
+    "remove": _RULES.remove,
     "targets": _targets,
 }

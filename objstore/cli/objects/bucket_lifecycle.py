@@ -13,8 +13,9 @@ from datetime import UTC, date, datetime
 from objstore.admin.buckets.lifecycle import preview, read_rules, write_rules
 from objstore.admin.buckets.s3_client import S3Client
 from objstore.cli.login import add_arguments as add_login
+from objstore.cli.objects.bucket_rules import RuleActions, check_options
 from objstore.cli.objects.remote import bucket_name, printable, with_s3
-from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
+from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.core.lifecycle.plan import LifecycleAction
 from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, LifecycleRules
 from objstore.core.sizes import describe_size
@@ -73,13 +74,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    for name, actions in _ACTIONS_OF_OPTION.items():
-        if getattr(arguments, name) is not None and arguments.action not in actions:
-            raise CommandError(f"--{name.replace('_', '-')} applies only to {' and '.join(actions)}", code=USAGE)
+    check_options(arguments, _ACTIONS_OF_OPTION)
     if arguments.action == "set" and arguments.in_days is not None and not arguments.dry_run:
         raise CommandError("with set, --in-days needs --dry-run", code=USAGE)
-    if arguments.action == "remove" and (arguments.id is None) == (arguments.all is None):
-        raise CommandError("remove needs either --id ID or --all", code=USAGE)
     return with_s3(arguments, terminal, lambda s3: _ACTIONS[arguments.action](s3, arguments, terminal))
 
 
@@ -111,19 +108,7 @@ def _set(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int
     rule = _rule_of(arguments)
     if arguments.dry_run:
         return _list_removals(s3, [rule], arguments, terminal)
-    by_id = {each.id: each for each in (*read_rules(s3, arguments.bucket), rule)}
-    write_rules(s3, arguments.bucket, list(by_id.values()))
-    return _show(s3, arguments, terminal)
-
-
-def _remove(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    rules = [] if arguments.all else read_rules(s3, arguments.bucket)
-    kept = [rule for rule in rules if rule.id != arguments.id]
-    if not arguments.all and len(kept) == len(rules):
-        advice = f"see: objstore bucket lifecycle show {arguments.bucket}"
-        raise CommandError(printable(f"there is no rule {arguments.id!r}; {advice}"), code=FAILED)
-    write_rules(s3, arguments.bucket, kept)
-    return _show(s3, arguments, terminal)
+    return _RULES.put(rule, s3, arguments, terminal)
 
 
 def _preview(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
@@ -198,9 +183,10 @@ def _phrases(*pairs: tuple[str, object]) -> list[str]:
     return [text.format(value) for text, value in pairs if value is not None]
 
 
+_RULES = RuleActions("lifecycle", read_rules, write_rules, _show)
 _ACTIONS: dict[str, Callable[[S3Client, argparse.Namespace, Terminal], int]] = {
     "show": _show,
     "set": _set,
-    "remove": _remove,
+    "remove": _RULES.remove,
     "preview": _preview,
 }
