@@ -12,6 +12,7 @@ import pwd
 import resource
 import signal
 import socket
+import sys
 import warnings
 
 from setproctitle import setproctitle
@@ -80,6 +81,17 @@ def release_memory() -> None:
     """Returns freed memory to the kernel. The C library retains it otherwise, and a burst of clients leaves a lot."""
     gc.collect()
     trim_heap()
+
+
+def freeze_heap() -> None:
+    """Prepares for a fork, so that a child copies few pages.
+
+    The garbage collector would write to every object. The interpreter's method cache refers to thousands of scattered
+    names, whose reference counts change when a child replaces the entries.
+    """
+    gc.collect()
+    gc.freeze()
+    (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
 
 
 def use_one_heap() -> None:

@@ -18,7 +18,6 @@ However the parent ends, the kernel kills its children (PR_SET_PDEATHSIG).
 
 from __future__ import annotations
 
-import gc
 import logging
 import os
 import selectors
@@ -155,8 +154,7 @@ class Supervisor:
         try:
             if self._control is not None:
                 self._control.open(self._selector)
-            gc.collect()
-            gc.freeze()
+            current.freeze_heap()
             self._children = [_Child(program) for program in programs]
             for child in list(self._children):
                 self._start(child)
@@ -408,8 +406,7 @@ class Supervisor:
                 self._children.remove(child)
             elif child.state != "draining":
                 child.is_replaced = True
-        gc.collect()
-        gc.freeze()
+        current.freeze_heap()
         fresh = [_Child(program, "held" if program.node in held else "starting") for program in programs]
         self._children += fresh
         for child in fresh:
