@@ -29,6 +29,7 @@ with warnings.catch_warnings():
     # eventlet warns of its retirement on every import. doc/decisions/ explains why it is still used.
     warnings.simplefilter("ignore")
     import eventlet
+    import eventlet.green.selectors  # Importing it after a fork would copy a page for every loaded module.
     import eventlet.hubs
     import eventlet.patcher
     from eventlet.event import Event as _Event
@@ -399,7 +400,7 @@ class ThreadPool:
     """A bounded pool of native threads for disk work that can stall.
 
     Each drive has its own pools, so a slow drive delays only its own requests. Threads start on first use, and
-    therefore after any fork. They end when the pool is closed or garbage collected.
+    therefore after any fork. They end when the pool is closed or garbage collected, or through end_idle_threads().
 
     busy: The number of jobs that have not ended.
     """
@@ -412,7 +413,8 @@ class ThreadPool:
         self._size = size
         self._jobs: Mailbox[ThreadJob[Any] | None] = Mailbox()
         weakref.finalize(self, _end_threads, self._jobs, size).atexit = False
-        self._started = 0
+        self._started = self._busiest = 0
+        self._hub_thread = 0
         self.busy = 0
 
     def run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
@@ -455,10 +457,21 @@ class ThreadPool:
     def _submit(self, job: ThreadJob[Any]) -> None:
         waker = _Waker.of_this_process()
         if self.busy >= self._started and self._started < self._size:
-            self._started += 1
+            self._started, self._hub_thread = self._started + 1, threading.get_ident()
             threading.Thread(target=_work, args=(self._jobs, waker), daemon=True).start()
         self.busy += 1
+        if self.busy > self._busiest:
+            self._busiest = self.busy
         self._jobs.put(job)
+
+    @classmethod
+    def end_idle_threads(cls) -> None:
+        """Ends the threads that no pool of this hub has needed since the previous call. Each keeps a stack in use."""
+        for pool in list(cls._all):
+            if pool._hub_thread == threading.get_ident():
+                idle = max(0, pool._started - pool._busiest)
+                _end_threads(pool._jobs, idle)
+                pool._started, pool._busiest = pool._started - idle, pool.busy
 
     @classmethod
     def load(cls) -> tuple[int, int]:

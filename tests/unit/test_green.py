@@ -87,6 +87,33 @@ def test_thread_pool_lets_green_threads_run_meanwhile():
     assert order == ["meanwhile", True]
 
 
+def test_threads_end_when_a_whole_interval_has_not_needed_them():
+    pool, gate = green.ThreadPool(4), threading.Barrier(5)
+
+    def meet():
+        gate.wait(30)
+        return threading.current_thread()
+
+    def all_four():
+        jobs = [pool.start(meet) for _ in range(4)]
+        gate.wait(30)
+        return [job.join() for job in jobs]
+
+    threads = all_four()
+    green.ThreadPool.end_idle_threads()
+    assert set(all_four()) == set(threads)
+    green.ThreadPool.end_idle_threads()
+    blocked = threading.Event()
+    stuck = pool.start(blocked.wait, 30)
+    for _ in range(3):
+        green.ThreadPool.end_idle_threads()
+    wait_until(lambda: sum(thread.is_alive() for thread in threads) == 1)
+    assert pool.run(len, "abc") == 3
+    blocked.set()
+    assert stuck.join()
+    assert len(set(all_four())) == 4
+
+
 def test_a_killed_waiter_does_not_disturb_the_pool():
     pool, gate = green.ThreadPool(1), threading.Event()
     task = green.spawn(pool.run, gate.wait, 5)

@@ -106,13 +106,14 @@ class Worker:
     def wait_for_stop(self) -> None:
         """Suspends the green thread until the supervisor asks this process to stop.
 
-        Meanwhile it returns free memory to the kernel, which a process would otherwise keep from its busiest moment.
+        Meanwhile it releases the threads and the memory that a process would otherwise keep from its busiest moment.
         """
         while not self._is_stopping:
             try:
                 green.wait_readable(self._stop_fd, TRIM_INTERVAL_S)
                 self._is_stopping = signal.SIGTERM in os.read(self._stop_fd, 64)
             except green.TimedOut:
+                green.ThreadPool.end_idle_threads()
                 current.trim_heap()
             except BlockingIOError:
                 continue
