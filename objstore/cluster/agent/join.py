@@ -32,7 +32,7 @@ from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
 from objstore.cluster.setup import drive_weights, node_layout
 from objstore.cluster.setup.drives import NodeDrives, check_data, check_unused
 from objstore.cluster.setup.first_node import AGENT_PORT, new_id
-from objstore.cluster.setup.init import InitError, check_directory, free_port
+from objstore.cluster.setup.init import PROXY_WORKERS, InitError, check_directory, free_port
 from objstore.cluster.setup.node_layout import ProxyListener, SharedSecrets
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import ClusterMember, Members
@@ -78,7 +78,7 @@ class JoinPlan:
     base_port: int = 6200
     proxy_ip: str = ""
     proxy_port: int | None = 8080
-    proxy_workers: str = "2"
+    proxy_workers: str = PROXY_WORKERS
     weight: int | None = None
 
 

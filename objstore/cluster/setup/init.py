@@ -32,6 +32,9 @@ from objstore.runtime.net.listen import format_address, is_free, listen
 STORAGE_IP = "127.0.0.1"
 LINKED_DATA = "objstore-data"
 """The directory that holds the data on a linked drive (linked_drives.py)."""
+PROXY_WORKERS = "2" if len(os.sched_getaffinity(0)) > 2 else "1"
+"""The default number of proxy workers. On two cores, a second one would compete with the storage servers, and halve the
+size of write batches."""
 _PORT_STEP = 10
 _BLOCK_MIN = 11
 """The smallest block that includes the console's port, which is 10 above the proxy's (console_file.py)."""
@@ -74,7 +77,7 @@ class InitPlan:
     part_power: int = 10
     ip: str = "127.0.0.1"
     port: int = 8080
-    proxy_workers: str = "2"
+    proxy_workers: str = PROXY_WORKERS
     base_port: int = 6200
     policies: tuple[PolicyPlan, ...] = ()
     drives: tuple[tuple[str, Path], ...] = ()
