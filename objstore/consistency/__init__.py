@@ -17,6 +17,7 @@ This package:
     quorum              the number of replicas that form a quorum
     write_quorum        the status of a write, from the statuses of its replicas
     read_quorum         the version that an object read returns, and the repairs that it needs first
+    fragment_quorum     the same for an erasure-coded object, whose writes are prepared and then committed
     joint_quorum        replica slots, and majorities while a replica moves
     in_sync_replicas    the replicas whose responses count in one request
     sync_state          the partitions for which a drive is in sync, stored on the drive
@@ -31,5 +32,5 @@ The parts that send requests or store objects stay in their own layers:
     storage/promises.py          promises on disk
     replication/backfill.py      backfill of stale replicas
 
-doc/operations/consistency.md states the guarantees. Decisions 23, 24 and 27 in doc/decisions/ give the reasons.
+doc/operations/consistency.md states the guarantees. Decisions 23, 24, 27 and 42 in doc/decisions/ give the reasons.
 """

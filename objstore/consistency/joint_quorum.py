@@ -51,14 +51,18 @@ class ReplicaSlots:
         return set(map(self.of, members))
 
     def is_majority(self, members: Collection[int], in_sync: Collection[int] = ()) -> bool:
-        """Returns whether these members fill a majority of the slots.
+        """Returns whether these members fill a majority of the slots. See filled()."""
+        return self.filled(members, in_sync) >= self.majority
+
+    def filled(self, members: Collection[int], in_sync: Collection[int] = ()) -> int:
+        """Returns the number of slots that these members fill.
 
         in_sync: The members known to be in sync. If that is only one of the pair, it fills the shared slot alone.
         """
         if self.shared is None:
-            return len(members) >= self.majority
+            return len(members)
         representatives = self.pair.intersection(in_sync) or self.pair
-        return sum(member not in self.pair for member in members) + representatives.issubset(members) >= self.majority
+        return sum(member not in self.pair for member in members) + representatives.issubset(members)
 
 
 def replica_slots_of(members: Collection[ReplicaLocation]) -> ReplicaSlots:
