@@ -176,8 +176,11 @@ def test_another_ring_ends_all_agreements(nodes, copies, replicators):
 
 
 def test_after_a_restart_nothing_is_compared_anew(nodes, copies, replicators, tmp_path):
-    replicators[0].memory = tmp_path
-    replicators[0].finished(PassReport(0.0, 0.0, 1))
+    first = make_replicator(nodes, 0)
+    first.memory = tmp_path
+    run_pass(first)
+    nodes.seen.clear()
+    first.finished(PassReport(0.0, 0.0, 1))
     again = make_replicator(nodes, 0)
     again.memory = tmp_path
     run_pass(again)
