@@ -11,6 +11,7 @@ them sees the conflict.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -40,21 +41,24 @@ class AbortedWrites:
     def __init__(self, context: ObjectContext) -> None:
         self._context = context
         self._notes = WriteNotes()
+        # Every replicated write is noted, so these notes would soon displace the rare ones about aborts and pushes.
+        self._received = WriteNotes()
 
     def withdraw(self, address: ObjectAddress, stamp: Timestamp, devices: Iterable[int]) -> WritePropagation:
         """Aborts a write. Returns whether it was received by replication, and to which of `devices` it was pushed."""
         notes = self._notes
         notes[key(address, stamp, _ABORTED)] = self._context.clock.monotonic() + ABORTED_S
         pushed = frozenset(device for device in devices if notes[key(address, stamp, _PUSHED, device)])
-        return WritePropagation(notes[key(address, stamp, _RECEIVED)] > 0, pushed)
+        return WritePropagation(self._received[key(address, stamp, _RECEIVED)] > 0, pushed)
 
     def wrap_replicated(self, handlers: Mapping[str, Handler]) -> dict[str, Handler]:
         """Wraps the handlers of replicated writes, by method, so that they raise Promised for an aborted write."""
         return {method: self._accepting(handler) for method, handler in handlers.items()}
 
-    def receive(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+    def receive(self, address: ObjectAddress, timestamp: Timestamp, age_s: float = 0.0) -> bool:
         """Notes that a write is arriving by replication. Returns False if it is aborted and must not be stored."""
-        self._notes[key(address, timestamp, _RECEIVED)] += 1
+        received = key(address, timestamp, _RECEIVED)
+        self._received.note(received, self._received[received] + 1, age_s)
         if self._is_aborted(address, timestamp):
             self.not_stored(address, timestamp)
             return False
@@ -62,7 +66,9 @@ class AbortedWrites:
 
     def not_stored(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         """Takes back the note of receive()."""
-        self._notes[key(address, timestamp, _RECEIVED)] -= 1
+        received = key(address, timestamp, _RECEIVED)
+        if count := self._received[received]:
+            self._received.note(received, count - 1, math.inf)
 
     def giving(self, source: SsyncSource, address: ObjectAddress, device: int) -> SsyncSource:
         """Wraps the source of a session that pushes this object to the given drive."""

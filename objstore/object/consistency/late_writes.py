@@ -58,9 +58,11 @@ class LateWrites:
         handlers = {**handlers, "POST": self._remembering(handlers["POST"])}
         return {method: self._recalling(handler) for method, handler in handlers.items()}
 
-    def remember(self, address: ObjectAddress, timestamp: Timestamp, method: str, etag: str) -> None:
+    def remember(
+        self, address: ObjectAddress, timestamp: Timestamp, method: str, etag: str, age_s: float = 0.0
+    ) -> None:
         """Notes a replicated write that was stored without a handler, and that no later POST has changed."""
-        self._notes[key(address, timestamp, method, etag if method == "PUT" else "")] = 1
+        self._notes.note(key(address, timestamp, method, etag if method == "PUT" else ""), 1, age_s)
 
     def _remembering(self, handler: Handler) -> Handler:
         def handle(request: Request) -> Response:

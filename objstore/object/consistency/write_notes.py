@@ -1,18 +1,22 @@
 """A table of notes about recent writes, in memory that the workers of one server share.
 
 A note has to last only as long as a request. It is lost when another note takes its slot, and when the server ends.
+A rebuild can note thousands of writes a second, so its notes do not take the slot of a note about a more recent write.
 """
 
 from __future__ import annotations
 
 import hashlib
 import mmap
+import time
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.address import ObjectAddress
 
 _SLOTS = 1 << 15
 _BYTES = 8
+_PROTECTED_S = 30.0
+"""The age from which a note gives way to any other. By then its request has timed out."""
 
 
 class WriteNotes:
@@ -21,13 +25,23 @@ class WriteNotes:
     def __init__(self) -> None:
         self._keys = memoryview(mmap.mmap(-1, _SLOTS * _BYTES)).cast("Q")
         self._values = memoryview(mmap.mmap(-1, _SLOTS * _BYTES)).cast("d")
+        self._times_s = memoryview(mmap.mmap(-1, _SLOTS * _BYTES)).cast("d")
 
     def __getitem__(self, key: int) -> float:
         return self._values[key % _SLOTS] if self._keys[key % _SLOTS] == key else 0.0
 
     def __setitem__(self, key: int, value: float) -> None:
-        self._values[key % _SLOTS] = value
-        self._keys[key % _SLOTS] = key
+        self.note(key, value)
+
+    def note(self, key: int, value: float, age_s: float = 0.0) -> None:
+        """Stores a note about a write of this age, unless its slot holds a note about a more recent write."""
+        slot, time_s = key % _SLOTS, time.monotonic() - min(max(age_s, 0.0), _PROTECTED_S)
+        is_newest = time_s >= self._times_s[slot] or not self._keys[slot]
+        if is_newest or self._keys[slot] == key:
+            self._values[slot] = value
+            self._keys[slot] = key
+        if is_newest:
+            self._times_s[slot] = time_s
 
 
 def key(address: ObjectAddress, stamp: Timestamp, *what: str | int) -> int:

@@ -32,8 +32,7 @@ from objstore.storage.packing import packing
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
 IN_FLIGHT_S = 300.0
-"""The age up to which a proxy may still be sending a small write. Older writes get no notes (object/consistency),
-because a rebuild would otherwise push the notes of current writes out of their table."""
+"""The age up to which a proxy may still be sending a small write. Older writes get no notes (object/consistency)."""
 
 
 class _Change(NamedTuple):
@@ -50,6 +49,9 @@ class _Change(NamedTuple):
     body: bytes
     crc: int
     typed_at: Timestamp
+
+    def age_s(self, now: Timestamp) -> float:
+        return (now.ticks - self.timestamp.ticks) / TICKS_PER_SECOND
 
 
 class _Stored(NamedTuple):
@@ -80,12 +82,13 @@ class RecordReceiver:
         threads = self.context.threads
         parsed = threads.read(device, self._parse, device, policy_index, frame)
         problems: list[str | None] = [each for each in parsed if isinstance(each, str)]
-        recent_ticks = self.context.clock.now().ticks - IN_FLIGHT_S * TICKS_PER_SECOND
+        now = self.context.clock.now()
         changes = []
         for change in parsed:
             if isinstance(change, str):
                 continue
-            if change.timestamp.ticks < recent_ticks or self.aborted.receive(change.address, change.timestamp):
+            age_s = change.age_s(now)
+            if age_s > IN_FLIGHT_S or self.aborted.receive(change.address, change.timestamp, age_s):
                 changes.append(change)
             else:
                 problems.append(f"{change.method} {change.address.name!r}: the write has been aborted")
@@ -93,12 +96,12 @@ class RecordReceiver:
         results = threads.run(device, self._commit, device, policy_index, changes) if changes else []
         for change, result in zip(changes, results, strict=True):
             problems.append(result if isinstance(result, str) else None)
-            if change.timestamp.ticks < recent_ticks:
+            if (age_s := change.age_s(now)) > IN_FLIGHT_S:
                 continue
             if not isinstance(result, _Stored):
                 self.aborted.not_stored(change.address, change.timestamp)
             elif result.is_last:
-                self.late.remember(change.address, change.timestamp, change.method, change.headers.get(ETAG, ""))
+                self.late.remember(change.address, change.timestamp, change.method, change.headers.get(ETAG, ""), age_s)
         return problems
 
     def _parse(self, device: str, policy_index: int, frame: bytes) -> list[_Change | str]:

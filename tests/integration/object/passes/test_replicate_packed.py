@@ -8,6 +8,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
+from objstore.object.consistency import aborted_writes, write_notes
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.passes.local_rings import ObjectRings
 from objstore.object.passes.replicate.transfer import SmallTransferLimits
@@ -272,6 +273,12 @@ def test_a_drive_that_receives_from_another_peer_is_left_for_the_next_pass(monke
 
 
 @pytest.fixture
+def one_slot_for_notes(monkeypatch):
+    """A test must request this fixture before any that starts the servers."""
+    monkeypatch.setattr(write_notes, "_SLOTS", 1)
+
+
+@pytest.fixture
 def receiver(monkeypatch, nodes, copies):
     """The RecordReceiver of the second primary of NAME."""
     found, accepts = {}, RecordReceiver.accepts
@@ -303,6 +310,29 @@ def test_an_aborted_write_is_refused_or_reported_as_received(copies, receiver, i
     (problem,) = receiver.store(address.device, 0, record_of(copies, now).encode())
     assert (problem is not None) == is_aborted_first == (copies.read(node, NAME)[0] == b"hello")
     assert receiver.aborted.withdraw(address, now, ()) == WritePropagation(not is_aborted_first, frozenset())
+
+
+def rebuild_young_objects(copies, receiver, device):
+    young = record_of(copies, Timestamp.from_seconds(SystemClock().now().seconds - 100))
+    frame = b"".join(young._replace(name=name, partition=copies.partition(name)).encode() for name in NAMES)
+    assert receiver.store(device, 0, frame) == [None] * len(NAMES)
+
+
+def test_a_rebuild_of_young_objects_does_not_undo_an_abort(one_slot_for_notes, copies, receiver, monkeypatch):
+    monkeypatch.setattr(aborted_writes, "ABORTED_S", 3600.0)
+    address, now = copies.address(NAME, copies.primaries(NAME)[1]), SystemClock().now()
+    receiver.aborted.withdraw(address, now, ())
+    rebuild_young_objects(copies, receiver, address.device)
+    assert "aborted" in str(receiver.store(address.device, 0, record_of(copies, now).encode()))
+
+
+def test_a_rebuild_of_young_objects_leaves_the_notes_of_a_current_write(one_slot_for_notes, copies, receiver):
+    address, now = copies.address(NAME, copies.primaries(NAME)[1]), SystemClock().now()
+    record = record_of(copies, now)
+    assert receiver.store(address.device, 0, record.encode()) == [None]
+    rebuild_young_objects(copies, receiver, address.device)
+    assert receiver.late._notes[write_notes.key(address, now, "PUT", record.headers["etag"])]
+    assert receiver.aborted.withdraw(address, now, ()) == WritePropagation(True, frozenset())
 
 
 @pytest.mark.parametrize(
