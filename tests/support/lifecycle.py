@@ -67,14 +67,16 @@ class LifecycleWorld:
     """A client and a daemon for each node.
 
     s3: The client.
-    pipeline: The daemons' own proxy and filters. Its `faults` see only the daemons' requests.
+    proxy: The daemons' own proxy.
+    pipeline: That proxy with its filters. Its `faults` see only the daemons' requests.
     days: How far the daemons' clocks are ahead.
     """
 
     def __init__(self, nodes, inside=lambda app: app):
         self.nodes = nodes
         self.s3 = S3Site(nodes.proxy(), min_segment_size="1")
-        self.pipeline = FilteredClient(nodes.proxy(), inside=inside)
+        self.proxy = nodes.proxy()
+        self.pipeline = FilteredClient(self.proxy, inside=inside)
         self.days = 0
         self.restart()
 

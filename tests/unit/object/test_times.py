@@ -4,7 +4,7 @@ import logging
 
 import pytest
 
-from objstore.consistency.sync_state import mark_stale
+from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.files.engine import DiskEngine
 from objstore.wire.consistency.times import PROTOCOL, STALE, parse_response, request_line
@@ -81,3 +81,19 @@ def test_a_question_that_fails_unexpectedly_is_logged_and_the_next_is_answered(n
 def test_what_is_no_answer(line):
     with pytest.raises(ValueError):
         parse_response(line)
+
+
+@pytest.mark.parametrize("is_stale_first", [False, True], ids=["becomes stale", "becomes in sync"])
+@pytest.mark.parametrize("method", ["GET", "HEAD", "TIMES", "DELETE", "POST"])
+def test_a_replica_whose_sync_state_changes_during_a_read_does_not_count(node, monkeypatch, method, is_stale_first):
+    reads = []
+
+    def noting(read):
+        return lambda *arguments: reads.append(read) or read(*arguments)
+
+    monkeypatch.setattr(DiskEngine, "open", noting(DiskEngine.open))
+    monkeypatch.setattr(DiskEngine, "live", noting(DiskEngine.live))
+    assert STALE not in node.call(method, KEPT, {"X-Timestamp": "1795238403.00000"}).headers
+    reads.clear()
+    monkeypatch.setattr(SyncStateStore, "has", lambda *_: bool(reads) == is_stale_first)
+    assert node.call(method, CHANGED, {"X-Timestamp": "1795238403.00000"}).headers[STALE] == "no"

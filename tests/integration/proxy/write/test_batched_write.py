@@ -14,6 +14,9 @@ from objstore.object.updates import held_rows
 from objstore.proxy.write import batched_write
 from objstore.proxy.write.batched_write import BatchedWrite
 from objstore.runtime import green
+from objstore.runtime.concurrency.bounded_map import bounded_map
+from tests.support.lifecycle import LifecycleWorld, expire, rule
+from tests.support.s3_site import S3Site
 from tests.support.storage_nodes import StorageNodes, eventually
 from tests.support.wsgi import call
 
@@ -29,7 +32,10 @@ def nodes(tmp_path):
 
 def connected_proxy(nodes, kinds=("object", "container")):
     """Returns a proxy whose channels to these kinds of servers are open."""
-    proxy = nodes.proxy()
+    return connect(nodes, nodes.proxy(), kinds)
+
+
+def connect(nodes, proxy, kinds=("object", "container")):
     pool = proxy.app._services.caller.pool
     addresses = [("127.0.0.1", nodes.port(node, kind)) for node in range(3) for kind in kinds]
     eventually(lambda: None not in [pool.write_channel(address, 10) for address in addresses], "channels are open")
@@ -86,6 +92,28 @@ def test_an_archive_and_a_bulk_delete_travel_in_batches(nodes, monkeypatch):
     call(bulk, "POST", "/v1/AUTH_a?bulk-delete", {"Content-Type": "text/plain"}, body=lines)
     assert (listed(proxy), http_writes(nodes)) == ([], [])
     assert sum(sizes) == 2 * 32 * 6 and len(sizes) <= sum(sizes) / 4
+
+
+def test_the_keys_of_delete_objects_share_batches(nodes, monkeypatch):
+    s3, sizes, submit = S3Site(connected_proxy(nodes)), [], Lanes.submit
+    keys = [(str(number), "") for number in range(32)]
+    bounded_map(32, lambda key: s3("PUT", "c", key[0], body=b"a"), keys)
+    assert len(s3("GET", "c").texts("Key")) == 32
+    monkeypatch.setattr(Lanes, "submit", lambda *given: sizes.append(len(given[2])) or submit(*given))
+    assert len(s3.delete_many("c", keys).texts("Deleted")) == 32
+    assert (s3("GET", "c").texts("Key"), http_writes(nodes)) == ([], [])
+    assert sum(sizes) == 32 * 6 and len(sizes) <= sum(sizes) / 4
+
+
+def test_the_deletions_of_lifecycle_rules_share_batches(nodes, monkeypatch):
+    world, sizes, submit = LifecycleWorld(nodes), [], Lanes.submit
+    bucket = world.bucket(rule(expire(1)))
+    bounded_map(16, lambda number: world.put(bucket, str(number)), range(16))
+    connect(nodes, world.proxy)
+    monkeypatch.setattr(Lanes, "submit", lambda *given: sizes.append(len(given[2])) or submit(*given))
+    assert world.run(bucket, days=3)["expired"] == 16
+    assert (world.keys(bucket), http_writes(nodes)) == ([], [])
+    assert sum(sizes) == 16 * 6 and max(sizes) > 1
 
 
 def test_a_write_behind_a_later_timestamp_is_declined_and_retried(nodes):

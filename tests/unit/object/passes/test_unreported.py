@@ -7,6 +7,7 @@ import pytest
 
 from objstore.core.policy import Policies, Policy
 from objstore.object.passes.update.daemon import ObjectUpdater
+from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.peers.container_rows import RowResponse
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.fs import Fs
@@ -164,6 +165,34 @@ def test_what_was_hashed_before_and_changed_since_is_found_by_the_list(place):
     place.mark(since_ns + MARGIN_NS).abandon()
     place.run()
     assert [names[3] for names in place.rows()] == ["o"]
+
+
+def test_one_scan_from_the_earliest_marker_serves_all_markers(place, monkeypatch):
+    scans, since = [], UnreportedRows._since
+    monkeypatch.setattr(UnreportedRows, "_since", lambda *given: scans.append(given[1]) or since(*given))
+    put(place.engine, make_address(), at=WRITTEN)
+    much_later_ns = place.changed_ns(make_address()) + 3_600_000_000_000
+    for mark in [place.mark(much_later_ns), place.mark(0), place.mark(much_later_ns), place.mark(0, is_idle=True)]:
+        mark.abandon()
+    assert place.run().counts["told_again"] == 1
+    assert (len(scans), list(place.rows()), place.marks()) == (1, [("PUT", "AUTH_v", "c", "o")], [])
+
+
+def test_a_marker_that_is_abandoned_during_the_scan_gets_its_own(place, monkeypatch):
+    running, since = place.mark(0), UnreportedRows._since
+
+    def scan_and_kill(*arguments):
+        yield from since(*arguments)
+        put(place.engine, make_address(), at=WRITTEN)
+        running.abandon()
+
+    place.mark(0).abandon()
+    with monkeypatch.context() as patch:
+        patch.setattr(UnreportedRows, "_since", scan_and_kill)
+        place.run()
+    assert (place.rows(), len(place.marks())) == ({}, 1)
+    place.run()
+    assert (list(place.rows()), place.marks()) == ([("PUT", "AUTH_v", "c", "o")], [])
 
 
 def test_a_server_that_lives_tells_for_itself(place):
