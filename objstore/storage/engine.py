@@ -21,10 +21,12 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import crc_text, parse_crc
 from objstore.storage.address import ObjectAddress
 from objstore.storage.body import StoredBody
+from objstore.storage.fragments import Wanted, fragment_in
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
-from objstore.storage.resolve import LiveSet
+from objstore.storage.resolve import LiveSet, ObjectFile, versions_of
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.fragments import CommitResult, Fragment, FragmentVersions
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
@@ -47,9 +49,15 @@ class Absent:
     """The result of opening an object that does not exist.
 
     timestamp: The time of its deletion, or None if there is no tombstone.
+    versions: All that the drive has of the name, if that includes fragments.
     """
 
     timestamp: Timestamp | None = None
+    versions: FragmentVersions | None = None
+
+    @classmethod
+    def of(cls, live: LiveSet) -> Absent:
+        return cls(live.tombstone.timestamp if live.tombstone else None, versions_of(live) if live.fragments else None)
 
 
 @dataclass(slots=True)
@@ -60,6 +68,7 @@ class StoredObject:
     content_type_timestamp: Equal to data_timestamp unless a POST has changed the content type.
     headers: WSGI strings by lower-case name, including content-type, etag, content-length and sysmeta, but no
     timestamps.
+    fragment, versions: If the body is a fragment archive: that fragment, and all that the drive has of the name.
     """
 
     address: ObjectAddress
@@ -69,6 +78,14 @@ class StoredObject:
     size: int
     headers: dict[str, str]
     body: StoredBody
+    fragment: Fragment | None = None
+    versions: FragmentVersions | None = None
+
+    def among(self, live: LiveSet, data: ObjectFile) -> Self:
+        """Notes which of the live fragments `data` is, if there are any. Returns the object."""
+        if live.fragments:
+            self.fragment, self.versions = fragment_in(live, data), versions_of(live)
+        return self
 
     @property
     def etag(self) -> str:
@@ -142,11 +159,12 @@ class Writer(Protocol):
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
         """Durably stores the upload as the object, and removes what it supersedes.
 
         Once this returns, no crash can lose the object. `headers` holds content-type, etag and any other metadata to
-        store. The engine adds the timestamp, length, checksum and name.
+        store. The engine adds the timestamp, length, checksum and name. `fragment` is as in Engine.store().
 
         Raises InsufficientStorage, Promised or LostPromise. After Promised, the call may be retried.
         """
@@ -177,6 +195,7 @@ class Batch(Protocol):
         headers: Mapping[str, str],
         *,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None: ...
 
     def post(
@@ -192,6 +211,10 @@ class Batch(Protocol):
     def delete(
         self, address: ObjectAddress, timestamp: Timestamp, *, order: WriteOrder = WriteOrder.BY_DATE
     ) -> None: ...
+
+    def commit_version(
+        self, address: ObjectAddress, timestamp: Timestamp, *, is_forced: bool = False
+    ) -> CommitResult: ...
 
 
 class StoredPartition(Protocol):
@@ -214,8 +237,11 @@ class StoredPartition(Protocol):
     def body_bytes(self, replicas: Iterable[ObjectReplica]) -> int:
         """Returns the total size of the objects' bodies. An object that has been replaced or removed counts as 0."""
 
-    def open_replica(self, hash_hex: str) -> OpenReplica | None:
-        """Opens an object or tombstone for sending. Returns None if there is none. Raises DamagedObject."""
+    def open_replica(self, hash_hex: str, fragment: Fragment | None = None) -> OpenReplica | None:
+        """Opens an object or tombstone for sending. Returns None if there is none. Raises DamagedObject.
+
+        fragment: Opens the fragment with this timestamp and index, whether or not it is committed.
+        """
 
     def confirm(self, hashes: Iterable[str]) -> set[str]:
         """Verifies objects, without reading their bodies, and returns the hashes of those that are intact and durable.
@@ -266,8 +292,8 @@ class StoredPartition(Protocol):
     def stored_size(self, hash_hex: str) -> int | None:
         """Returns the number of bytes stored for an object's body, whatever its metadata says, or None without one."""
 
-    def examine(self, hash_hex: str) -> StoredObject | Absent:
-        """Opens an object and verifies everything except its body. Raises AuditFailure, and quarantines nothing."""
+    def examine(self, hash_hex: str, fragment: Fragment | None = None) -> StoredObject | Absent:
+        """Opens an object or one fragment, and verifies all but its body. Raises AuditFailure; quarantines nothing."""
 
     def remove_leftovers(self, hash_hex: str, age_s: float) -> int:
         """Removes an object's leftovers of interrupted transfers that are older than age_s. Returns their number."""
@@ -319,8 +345,11 @@ class Engine(Protocol):
     Conflict: The order is not WriteOrder.BY_DATE, and a newer version is stored.
     """
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
-        """Opens an object. Raises DeviceUnavailable, NameCollision, or Corrupt after quarantining the object."""
+    def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
+        """Opens an object. Raises DeviceUnavailable, NameCollision, or Corrupt after quarantining the object.
+
+        preferences: Selects among its fragments. Without them, prepared fragments are ignored.
+        """
 
     def live(self, address: ObjectAddress) -> LiveSet:
         """Returns the live set of an object, with its timestamps, without opening a file. Raises DeviceUnavailable."""
@@ -341,10 +370,14 @@ class Engine(Protocol):
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
         """Stores a body that is complete in memory, like create(), write() and commit() in one call.
 
         `crc` is the CRC32C of the body. Raises InsufficientStorage.
+
+        fragment: The fragment that the body is, with the same timestamp. Unless it is committed, it supersedes nothing,
+        and raises Conflict if its version has been aborted.
         """
 
     def post(
@@ -375,6 +408,33 @@ class Engine(Protocol):
         This works even if the drive has reached its reserve.
         """
 
+    def commit_version(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        *,
+        is_forced: bool = False,
+        next_part_power: int | None = None,
+    ) -> CommitResult:
+        """Durably commits the prepared fragments of a version, and then removes what they supersede.
+
+        No promise blocks a commit. Like the next three methods, it does not need the object's name.
+
+        is_forced: Commits the version even if it has been aborted.
+        """
+
+    def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        """Durably forbids to prepare or commit a version. Returns False, having done nothing, if it is committed.
+
+        The abort lasts until it is removed as an old temporary file (temporaries.py).
+        """
+
+    def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        """Removes the fragments of a version, if any. Returns False, having done nothing, if it is committed."""
+
+    def remove_fragment(self, address: ObjectAddress, fragment: Fragment) -> None:
+        """Removes the fragment with this timestamp and index, whether or not it is committed."""
+
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
         """Returns a context manager for writes to one drive and policy. One thread must run the whole block.
 
@@ -399,11 +459,12 @@ class Engine(Protocol):
     def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         """Returns the promises that were neither fulfilled nor released: the last one, and the newest before it."""
 
-    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
+    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
         """Moves an object to quarantine, and returns its new location, or None if nothing was moved.
 
         seen: The data timestamp of the version that was found corrupt. If another version has replaced it, that one
-        stays.
+        stays. So do the fragments of other versions.
+        index: The index of the corrupt fragment. The other fragments of its version stay.
         """
 
     def hashes(
@@ -416,6 +477,8 @@ class Engine(Protocol):
         relist: bool = False,
     ) -> dict[str, str]:
         """Returns the hash of each suffix of a partition, or {} if the partition does not exist.
+
+        With fragments, the text combines a hash for each index (wire.fragments.split_digest).
 
         relist: Lists the suffix directories instead of trusting the stored hashes to name them all.
         """

@@ -7,7 +7,7 @@ a row here, an inspector there, and a value of `diskfile_module` in config/clust
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from objstore.core.hashing import HashSecrets
@@ -31,6 +31,7 @@ class EngineContext:
     reclaim_age_s: How long tombstones are kept.
     reserve: The free space that uploads may not use.
     part_power: Returns the partition power of a policy's ring (ring/part_powers.py), or None without a ring.
+    erasure_coded: The indexes of the erasure-coded policies. engines_for() sets it.
     """
 
     devices: Devices
@@ -41,6 +42,7 @@ class EngineContext:
     reserve: Reserve = NO_RESERVE
     writes: WriteSettings = WriteSettings()
     part_power: Callable[[int], int | None] = lambda policy_index: None
+    erasure_coded: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +58,7 @@ def engines_for(policies: Policies, context: EngineContext) -> Engines:
 
     Policies of one kind share an instance, and with it the accounting of free space.
     """
+    context = replace(context, erasure_coded=frozenset(policy.index for policy in policies if policy.erasure))
     made = {name: _KINDS[name].engine(context) for name in {policy.engine for policy in policies}}
     return {policy.index: made[policy.engine] for policy in policies}
 
@@ -83,6 +86,7 @@ def _file_engine(context: EngineContext) -> Engine:
         reserve=context.reserve,
         reclaim_age_s=context.reclaim_age_s,
         settings=context.writes,
+        erasure_coded=context.erasure_coded,
     )
 
 
@@ -97,6 +101,7 @@ def _packed_engine(context: EngineContext, *, is_packing: bool = True) -> Engine
         reserve=context.reserve,
         reclaim_age_s=context.reclaim_age_s,
         settings=context.writes,
+        erasure_coded=context.erasure_coded,
         idle_s=IDLE_S,
     )
 

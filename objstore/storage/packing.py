@@ -12,6 +12,7 @@ from typing import Protocol
 
 from objstore.runtime.checksum import crc32c
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
+from objstore.wire.fragments import NO_COMMIT
 from objstore.wire.replication.records import ReplicatedRecord
 
 DIGEST_BYTES = 16
@@ -46,8 +47,8 @@ class PackedObjects(Protocol):
     def read(self, objects: Sequence[tuple[str, str]]) -> Iterator[list[ReplicatedRecord] | None]:
         """Lazily reads and verifies the objects that pairs of a partition and a hash name, and yields their records.
 
-        It yields None for an object that has changed, is damaged or has files. StoredPartition.open_replica() deals
-        with those.
+        It yields None for an object that has changed, is damaged, has files or has several fragments.
+        StoredPartition.open_replica() deals with those.
         """
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:
@@ -83,7 +84,9 @@ def records_of(opened: OpenReplica, partition: int) -> list[ReplicatedRecord]:
     if opened.data is None or opened.body is None:
         return [ReplicatedRecord(partition, "DELETE", times.data.internal, opened.name, {})]
     body = opened.body.pread(opened.size, 0)
-    found = [ReplicatedRecord(partition, "PUT", times.data.internal, opened.name, opened.data, body, crc32c(body))]
+    is_prepared = opened.fragment is not None and not opened.fragment.is_committed
+    headers = {**opened.data, NO_COMMIT: "True"} if is_prepared else opened.data
+    found = [ReplicatedRecord(partition, "PUT", times.data.internal, opened.name, headers, body, crc32c(body))]
     if opened.meta is not None and times.meta is not None:
         found.append(ReplicatedRecord(partition, "POST", times.meta.internal, opened.name, opened.meta))
     return found

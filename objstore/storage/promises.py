@@ -26,6 +26,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.fragments import Fragment
 
 KEPT_S = 5.0
 """The time after a promise within which its write must be linked."""
@@ -46,7 +47,7 @@ class BootTime(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """A promise to one write. `names` lists the object's live files at the time of the promise."""
+    """A promise to one write. `names` lists the object's visible names (resolve.py) at the time of the promise."""
 
     timestamp: Timestamp
     given_s: float
@@ -82,7 +83,7 @@ class Promise(NamedTuple):
     def is_good(self, timestamp: Timestamp, live: LiveSet, machine: BootTime) -> bool:
         """Returns whether the write with this timestamp may proceed."""
         is_in_time = machine.boot == self.boot and machine.now_s - self.given_s <= KEPT_S
-        return is_in_time and self.timestamp == timestamp and self.names == live.names
+        return is_in_time and self.timestamp == timestamp and self.names == live.visible_names
 
 
 def unresolved_promises(last: Promise | None, earlier: Promise | None, machine: BootTime) -> list[UnresolvedPromise]:
@@ -92,12 +93,18 @@ def unresolved_promises(last: Promise | None, earlier: Promise | None, machine: 
 
 
 class WriteAdmission(NamedTuple):
-    """The checks that a write must pass before its file is linked."""
+    """The checks that a write must pass before its file is linked. `fragment` is the one that it stores."""
 
     timestamp: Timestamp
     order: WriteOrder
     machine: Callable[[], BootTime]
     is_post: bool = False
+    fragment: Fragment | None = None
+
+    @property
+    def is_prepare(self) -> bool:
+        """Whether the write prepares a fragment, which an abort of its version forbids."""
+        return self.fragment is not None and not self.fragment.is_committed
 
     def check(self, found: Promise | None, name: str, live: Callable[[], LiveSet]) -> None:
         """Raises an error if the write must not proceed.
@@ -112,6 +119,8 @@ class WriteAdmission(NamedTuple):
             present = live()
             if present.timestamp is not None and self._is_outdated(present, present.timestamp):
                 raise Conflict(name, present.timestamp)
+            if present.fragments and self._meets_fragment(present):
+                raise Conflict(name, present.fragments[0].timestamp)
         if self.order is WriteOrder.PROMISED:
             if found is None or not found.is_good(self.timestamp, present, self.machine()):
                 raise LostPromise(name)
@@ -127,6 +136,16 @@ class WriteAdmission(NamedTuple):
         is_replaced = self.is_post or (file is not None and file.timestamp >= self.timestamp)
         return touched > self.timestamp and (is_replaced or self.order is WriteOrder.LAST)
 
+    def _meets_fragment(self, present: LiveSet) -> bool:
+        """Returns whether a fragment has this write's timestamp, or a later one that an unconditional write must pass.
+
+        A conditional write gives up its promise when it is prepared. From then on, its fragment keeps earlier writes
+        from overtaking it.
+        """
+        if self.order is WriteOrder.LAST and present.fragments[0].timestamp > self.timestamp:
+            return True
+        return any(file.timestamp == self.timestamp for file in present.fragments)
+
     def _is_blocked_by(self, found: Promise, live: Callable[[], LiveSet]) -> bool:
         """Returns whether a promise applies to this write.
 
@@ -135,7 +154,7 @@ class WriteAdmission(NamedTuple):
         """
         if self.timestamp < found.timestamp:
             return True
-        return self.is_post and self.timestamp > found.timestamp and found.names == live().names
+        return self.is_post and self.timestamp > found.timestamp and found.names == live().visible_names
 
 
 def refuse_newer(name: str, live: LiveSet, timestamp: Timestamp, data: Timestamp, touched: Timestamp) -> None:
@@ -144,6 +163,8 @@ def refuse_newer(name: str, live: LiveSet, timestamp: Timestamp, data: Timestamp
     data: The newest timestamp of a body or tombstone that the caller knows of.
     touched: The newest timestamp of any change that the caller knows of.
     """
+    if live.fragments and live.fragments[0].timestamp >= timestamp:
+        raise Conflict(name, live.fragments[0].timestamp)
     found = live.timestamp
     if found is None:
         return

@@ -25,6 +25,11 @@ class CleaningRules(NamedTuple):
 
 
 def reclaimable(live: LiveSet, rules: CleaningRules) -> list[ObjectFile]:
-    """Returns the tombstones and the POSTs without data that are older than the reclaim age."""
-    candidates = (live.tombstone, *((live.meta, live.content_type_meta) if live.data is None else ()))
+    """Returns the tombstones, and the POSTs and commit markers without data, that are older than the reclaim age.
+
+    A prepared fragment never expires, because it may be what remains of an acknowledged write.
+    """
+    lone = [marker for marker in live.markers if live.data is None or marker.timestamp != live.data.timestamp]
+    is_orphaned = live.data is None and not live.fragments
+    candidates = (live.tombstone, *((live.meta, live.content_type_meta) if is_orphaned else ()), *lone)
     return [file for file in candidates if file is not None and rules.is_reclaimable(file)]

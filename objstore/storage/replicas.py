@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.body import StoredBody
-from objstore.storage.resolve import LiveSet, ObjectFile, resolve
+from objstore.storage.resolve import LiveSet, ObjectFile, resolve, versions_of
+from objstore.wire.fragments import Fragment, FragmentVersions
 
 
 class ObjectTimestamps(NamedTuple):
@@ -28,7 +29,10 @@ class ObjectTimestamps(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ObjectReplica:
-    """One object in one replica of its partition. `names` holds the sorted names of all its files or records."""
+    """One object in one replica of its partition. `names` holds the sorted names of all its files or records.
+
+    If the object has nothing but prepared fragments, `times` is that of the newest.
+    """
 
     hash_hex: str
     times: ObjectTimestamps
@@ -39,6 +43,10 @@ class ObjectReplica:
         """Whether every name is recognized. An object with an unexpected name is never removed."""
         return not resolve(self.names).unexpected
 
+    @property
+    def versions(self) -> FragmentVersions:
+        return versions_of(resolve(self.names))
+
 
 @dataclass(slots=True)
 class OpenReplica:
@@ -47,6 +55,7 @@ class OpenReplica:
     name: The path /account/container/object.
     data, meta: The unmerged headers of each file, in lower case and with timestamps, or None if there is no such file.
     body: The body of the .data file.
+    fragment: The fragment that the .data file holds, on an erasure-coded policy.
     """
 
     name: str
@@ -55,6 +64,7 @@ class OpenReplica:
     meta: dict[str, str] | None = None
     body: StoredBody | None = None
     size: int = 0
+    fragment: Fragment | None = None
 
     def close(self) -> None:
         if self.body is not None:
@@ -99,6 +109,13 @@ class AuditFailure(Exception):
         super().__init__(reason)
         self.data = data
         self.reason = reason
+
+
+def replica_of(hash_hex: str, names: tuple[str, ...]) -> ObjectReplica | None:
+    """Returns the entry of an inventory for an object with these sorted names, or None if it has nothing to send."""
+    live = resolve(names)
+    times = times_of(live) or (ObjectTimestamps(live.fragments[0].timestamp) if live.fragments else None)
+    return None if times is None else ObjectReplica(hash_hex, times, names)
 
 
 def times_of(live: LiveSet) -> ObjectTimestamps | None:

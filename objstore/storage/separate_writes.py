@@ -14,6 +14,7 @@ class SeparateWrites:
         self.store = engine.store
         self.post = engine.post
         self.delete = engine.delete
+        self.commit_version = engine.commit_version
 
     def stat(self, address: ObjectAddress) -> StoredObject | Absent:
         stored = self._open(address)

@@ -50,7 +50,7 @@ from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet
 from objstore.wire.consistency.times import TIMES
 from objstore.wire.identity import cluster_id
-from objstore.wire.object_read import CHANGED, WRITTEN, add_timestamps
+from objstore.wire.object_read import CHANGED, DURABLE, WRITTEN, add_timestamps
 from objstore.wire.request import POLICY_INDEX
 
 BODY_BYTES_AT_MOST = 1 << 16
@@ -240,6 +240,9 @@ def object_headers(stored: StoredObject) -> dict[str, str]:
     headers.setdefault(CONTENT_TYPE, HTML)
     headers[ETAG] = f'"{stored.etag}"'
     add_timestamps(headers, stored.timestamp, stored.data_timestamp)
+    if stored.versions is not None:
+        del headers[DURABLE]
+        headers |= stored.versions.swift_headers() | stored.versions.headers()
     return headers
 
 

@@ -15,10 +15,12 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing, add_checksum
 from objstore.storage.files.reader import MAX_LISTINGS, open_object, read_metadata
+from objstore.storage.fragments import focused
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import AuditFailure, DamagedObject, NameMismatch
 from objstore.storage.resolve import ObjectFile, is_rsync_temporary, resolve
+from objstore.wire.fragments import Fragment
 
 _HEX = frozenset("0123456789abcdef")
 
@@ -34,17 +36,19 @@ def data_size(directory: str) -> int | None:
         return None
 
 
-def examine(fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress) -> StoredObject | Absent:
+def examine(
+    fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, fragment: Fragment | None = None
+) -> StoredObject | Absent:
     """Opens the object in a hash directory, and verifies everything except its body. `address.name` is ignored.
 
     Raises AuditFailure if the object is corrupt, and OSError if the drive cannot be read.
     """
     for attempt in range(MAX_LISTINGS):
-        data = _data(directory)
+        data = _data(directory, fragment)
         if data is None:
             return Absent()
         try:
-            return _opened(fs, secrets, directory, address, data)
+            return _opened(fs, secrets, directory, address, data, fragment)
         except (FileNotFoundError, OverflowMissing) as error:
             # The object was replaced after the listing. On the last attempt, an overflow file is really missing.
             if attempt == MAX_LISTINGS - 1 and isinstance(error, OverflowMissing):
@@ -66,7 +70,7 @@ def remove_rsync_temporaries(fs: Fs, directory: str, rules: CleaningRules, age_s
 
 
 def _opened(
-    fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, data: ObjectFile
+    fs: Fs, secrets: HashSecrets, directory: str, address: ObjectAddress, data: ObjectFile, fragment: Fragment | None
 ) -> StoredObject | Absent:
     found = read_metadata(fs, directory, data.name)
     reason = metadata_problem(
@@ -78,7 +82,7 @@ def _opened(
     if reason is not None:
         raise AuditFailure(data, reason)
     try:
-        return open_object(fs, directory, address._replace(name=found.name))
+        return open_object(fs, directory, address._replace(name=found.name), fragment)
     except DamagedObject as error:
         raise AuditFailure(data, error.reason) from None
     except NameMismatch:
@@ -86,9 +90,9 @@ def _opened(
         return Absent()
 
 
-def _data(directory: str) -> ObjectFile | None:
+def _data(directory: str, fragment: Fragment | None = None) -> ObjectFile | None:
     try:
-        return resolve(os.listdir(directory)).data
+        return focused(resolve(os.listdir(directory)), fragment).data
     except (FileNotFoundError, NotADirectoryError):
         return None
 

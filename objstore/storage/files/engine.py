@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property, partial
 
 from objstore.core.errors import Corrupt, DeviceUnavailable, NameCollision, Promised
-from objstore.core.hashing import HashSecrets
+from objstore.core.hashing import HashSecrets, partition_of
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, FreeSpaceTracker, Reserve
@@ -27,6 +27,7 @@ from objstore.storage.engine import (
     WriteSettings,
     data_headers,
 )
+from objstore.storage.files.fragments import FragmentFiles
 from objstore.storage.files.hashes import PartitionHashes
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import Metadata
@@ -41,6 +42,15 @@ from objstore.storage.files.writer import (
     OtherRecords,
     no_other_records,
 )
+from objstore.storage.fragments import (
+    Wanted,
+    discarded_names,
+    focused,
+    holds_only,
+    is_committed,
+    is_one_of_several,
+    removed_names,
+)
 from objstore.storage.outbox.intent_markers import boot_id
 from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
 from objstore.storage.quarantine import move_to_quarantine
@@ -49,6 +59,7 @@ from objstore.storage.replicas import DamagedObject, NameMismatch, ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.fragments import CommitResult, Fragment
 
 
 class DiskEngine:
@@ -57,6 +68,7 @@ class DiskEngine:
     reserve: The free space that uploads may not use.
     reclaim_age_s: How long tombstones are kept.
     other_records: The records of an engine that leaves only some objects to this one.
+    erasure_coded: The indexes of the policies whose hashes.pkl has a hash for each fragment index.
     """
 
     def __init__(
@@ -70,6 +82,7 @@ class DiskEngine:
         reclaim_age_s: float = RECLAIM_AGE_S,
         settings: WriteSettings | None = None,
         other_records: OtherRecords = no_other_records,
+        erasure_coded: Collection[int] = (),
     ) -> None:
         self.devices = devices
         self._secrets = secrets
@@ -80,19 +93,20 @@ class DiskEngine:
         self._reclaim_age_s = reclaim_age_s
         self._settings = settings or WriteSettings()
         self._other_records = other_records
+        self._erasure_coded = erasure_coded
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
         directory = self._layout(address.device, address.policy_index).object(address)
         try:
             with disk_errors(address.device):
-                return open_object(self.fs, directory, address)
+                return open_object(self.fs, directory, address, preferences)
         except DamagedObject as error:
-            self.quarantine_if(address, lambda: self._is_damaged(address))
+            self._quarantine_damaged(address, preferences)
             raise Corrupt(directory, error.reason) from None
         except NameMismatch as error:
             if self._hash_of(error.name) == address.hash_hex:
                 raise NameCollision(address.name) from None
-            self.quarantine_if(address, lambda: self._is_damaged(address))
+            self._quarantine_damaged(address, preferences)
             raise Corrupt(directory, f"holds {error.name!r}, which belongs elsewhere") from None
 
     def live(self, address: ObjectAddress) -> LiveSet:
@@ -129,12 +143,13 @@ class DiskEngine:
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
         layout = self._layout(address.device, address.policy_index)
         self.free_space.take(layout.path, len(body))
         stored = Metadata(address.name, data_headers(timestamp, headers, len(body), crc))
-        admission = WriteAdmission(timestamp, order, self.boot_time)
-        self._write(layout, address, body, data_name(timestamp), stored, next_part_power, admission)
+        admission = WriteAdmission(timestamp, order, self.boot_time, fragment=fragment)
+        self._write(layout, address, body, data_name(timestamp, fragment), stored, next_part_power, admission)
 
     def post(
         self,
@@ -177,6 +192,36 @@ class DiskEngine:
         self.free_space.take(layout.path, len(body))
         self._write(layout, address, body, name, Metadata(address.name, headers), None, None)
 
+    def commit_version(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        *,
+        is_forced: bool = False,
+        next_part_power: int | None = None,
+    ) -> CommitResult:
+        with disk_errors(address.device):
+            result = self.fragments(address).commit(timestamp, is_forced, self._rules())
+            if result is CommitResult.COMMITTED and next_part_power is not None:
+                partition = str(partition_of(bytes.fromhex(address.hash_hex), 32 - next_part_power))
+                self.fragments(address._replace(partition=partition)).commit(timestamp, True, self._rules())
+        return result
+
+    def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        with disk_errors(address.device):
+            return self.fragments(address).abort(timestamp)
+
+    def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        with disk_errors(address.device):
+            self.fragments(address).remove(lambda live: discarded_names(live, timestamp))
+        return not is_committed(self.live(address), timestamp)
+
+    def remove_fragment(self, address: ObjectAddress, fragment: Fragment) -> None:
+        self._remove(address, fragment.timestamp, fragment.index, is_damaged=False)
+
+    def fragments(self, address: ObjectAddress) -> FragmentFiles:
+        return FragmentFiles(self.fs, self._layout(address.device, address.policy_index), address, self._other_records)
+
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
         return nullcontext(SeparateWrites(self))
 
@@ -199,7 +244,7 @@ class DiskEngine:
                 earlier = layout.earlier_promise(address)
                 if found is not None and found.is_later_than(Promise.read(self.fs, earlier)):
                     found.write(self.fs, earlier)
-                Promise(timestamp, now.now_s, now.boot, live.names).write(self.fs, path)
+                Promise(timestamp, now.now_s, now.boot, live.visible_names).write(self.fs, path)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         layout = self._layout(address.device, address.policy_index)
@@ -219,10 +264,12 @@ class DiskEngine:
             last = Promise.read(self.fs, layout.promise(address))
             return unresolved_promises(last, Promise.read(self.fs, layout.earlier_promise(address)), self.boot_time())
 
-    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
+    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
         if seen is None:
             return self.quarantine_if(address, lambda: True)
-        return self.quarantine_if(address, lambda: self._data_timestamp(address) == seen)
+        if is_one_of_several(self.live(address), seen, index):
+            return self._remove(address, seen, index, is_damaged=True)
+        return self.quarantine_if(address, lambda: holds_only(self.live(address), seen, index))
 
     def quarantine_if(self, address: ObjectAddress, still: Callable[[], bool]) -> str | None:
         """Quarantines an object if still() confirms, under the partition's lock, that it is the corrupt version.
@@ -252,7 +299,7 @@ class DiskEngine:
         if not _is_partition(partition) or not _is_directory(device, directory):
             return {}
         with disk_errors(device):
-            return PartitionHashes(self.fs, directory).current(
+            return PartitionHashes(self.fs, directory, policy_index in self._erasure_coded).current(
                 self._rules(),
                 lambda path: self._move_to_quarantine(layout, policy_index, path),
                 recalculate=recalculate,
@@ -319,13 +366,27 @@ class DiskEngine:
             finally:
                 file.close()
 
-    def _data_timestamp(self, address: ObjectAddress) -> Timestamp | None:
-        live = self.live(address)
-        return live.data.timestamp if live.data else None
+    def _remove(
+        self, address: ObjectAddress, timestamp: Timestamp, index: int | None, *, is_damaged: bool
+    ) -> str | None:
+        if is_committed(self.live(address), timestamp):
+            self.commit_version(address, timestamp)  # The other indexes may be committed only through this one.
+        with disk_errors(address.device):
+            choose = partial(removed_names, timestamp=timestamp, index=index)
+            return self.fragments(address).remove(choose, is_damaged=is_damaged)
 
-    def _is_damaged(self, address: ObjectAddress) -> bool:
+    def _quarantine_damaged(self, address: ObjectAddress, wanted: Wanted) -> None:
+        live = self.live(address)
+        file = focused(live, wanted).data
+        if len(live.fragments) < 2:
+            self.quarantine_if(address, lambda: self._is_damaged(address, wanted))
+        elif file is not None and self._is_damaged(address, Fragment(file.timestamp, file.fragment_index or 0)):
+            self.quarantine(address, file.timestamp, file.fragment_index)
+
+    def _is_damaged(self, address: ObjectAddress, wanted: Wanted) -> bool:
+        directory = self._layout(address.device, address.policy_index).object(address)
         try:
-            found = open_object(self.fs, self._layout(address.device, address.policy_index).object(address), address)
+            found = open_object(self.fs, directory, address, wanted)
         except (DamagedObject, NameMismatch):
             return True
         if not isinstance(found, Absent):

@@ -1,6 +1,7 @@
 """Suffix hashes, which two replicas of a partition compare instead of their files. See doc/formats/objects.md.
 
-    hashes.pkl        suffix → MD5 over the live files' names, or None if it must be recomputed;
+    hashes.pkl        suffix → MD5 over the live files' names, or None if it must be recomputed; on an
+                      erasure-coded policy, suffix → {fragment index or None → MD5};
                       also valid (bool) and updated (seconds)
     hashes.invalid    one suffix per line, appended on every change since hashes.pkl was last updated
     .lock             flock: held to append, to merge hashes.invalid into hashes.pkl, and to link a new file
@@ -31,7 +32,8 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import is_suffix
 from objstore.storage.files.cleanup import clean
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.resolve import hash_parts
+from objstore.storage.resolve import suffix_hash
+from objstore.wire.fragments import join_digest, split_digest
 
 PICKLE, INVALID, LOCK = "hashes.pkl", "hashes.invalid", ".lock"
 LOCK_TIMEOUT_S = 10.0
@@ -40,6 +42,7 @@ MAX_ATTEMPTS = 3
 FEW_SUFFIXES = 16
 """Up to this many suffixes are hashed under the partition's lock."""
 
+EMPTY_HASH = hashlib.md5(usedforsecurity=False).hexdigest()
 _HASH = re.compile(r"[0-9a-f]{32}\Z")
 
 SuffixHashes = dict[str, str | None]
@@ -48,8 +51,9 @@ SuffixHashes = dict[str, str | None]
 class PartitionHashes:
     """The suffix hashes of one existing partition directory."""
 
-    def __init__(self, fs: Fs, directory: str) -> None:
+    def __init__(self, fs: Fs, directory: str, is_erasure_coded: bool = False) -> None:
         self._fs = fs
+        self._is_erasure_coded = is_erasure_coded
         self._directory = directory
 
     def changing(self, suffix: str, unsynced: Sequence[int] = ()) -> AbstractContextManager[None]:
@@ -220,10 +224,15 @@ class PartitionHashes:
         value.pop("updated", None)
         if not all(isinstance(key, str) and is_suffix(key) for key in value):
             return {}, False
-        return value, is_valid
+        try:
+            return {key: join_digest(each) if isinstance(each, dict) else each for key, each in value.items()}, is_valid
+        except ValueError:
+            return {}, False
 
     def _write(self, hashes: Mapping[str, str | None], is_valid: bool, now: Timestamp | None) -> None:
         value: dict[str, object] = {"valid": is_valid, "updated": now.seconds if now else 0.0, **hashes}
+        if self._is_erasure_coded:
+            value |= {suffix: split_digest(text) for suffix, text in hashes.items() if text is not None}
         self._fs.replace_file(f"{self._directory}/{PICKLE}", pickles.dumps(value), mode=0o600)
 
 
@@ -278,11 +287,11 @@ def hash_suffix(
     Also returns None if only POSTs without data remain. These cannot be replicated on their own, so a hash that
     included them would differ permanently.
     """
-    digest, is_empty, is_counted = hashlib.md5(usedforsecurity=False), True, False
+    live_sets, is_empty, has_unknown = [], True, False
     for name in sorted(_listed(directory)):
         path = f"{directory}/{name}"
         if not _HASH.match(name):
-            is_empty, is_counted = False, True
+            is_empty, has_unknown = False, True
             continue
         try:
             live = clean(fs, path, rules)
@@ -295,12 +304,10 @@ def hash_suffix(
             remove_empty(path)
             continue
         is_empty = False
-        for part in hash_parts(live):
-            digest.update(part.encode())
-            is_counted = True
+        live_sets.append(live)
     if is_empty:
         remove_empty(directory)
-    return digest.hexdigest() if is_counted else None
+    return suffix_hash(live_sets) or (EMPTY_HASH if has_unknown else None)
 
 
 def _listed(directory: str) -> list[str]:

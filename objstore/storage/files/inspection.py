@@ -46,7 +46,7 @@ class FileInspector:
         files = (file for top in sorted(drive.glob("objects*")) for file in top.glob("*/*/*/*"))
         for file in islice((file for file in files if file.suffix in (DATA, META, TOMBSTONE)), count):
             try:
-                yield file.name, Timestamp.parse(file.stem)
+                yield file.name, Timestamp.parse(file.stem.partition("#")[0])
             except InvalidTimestamp:
                 continue
 

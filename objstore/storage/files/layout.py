@@ -4,10 +4,12 @@ objects[-N]/<partition>/<suffix>/<hash>/   the files of one object (storage/reso
 objects[-N]/<partition>/hashes.pkl …       the suffix hashes that replication compares (hashes.py)
 tmp[-N]/promise-<hash>                     the promise to a conditional write (storage/promises.py)
 tmp[-N]/promise-<hash>-earlier             the newest unresolved promise that a later promise has replaced
+tmp[-N]/abort-<hash>-<timestamp>           forbids to prepare or commit the fragments of a version (fragments.py)
 """
 
 from __future__ import annotations
 
+from objstore.core.timestamp import Timestamp
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
 
@@ -29,3 +31,6 @@ class DeviceLayout(DriveDirectories):
 
     def earlier_promise(self, address: ObjectAddress) -> str:
         return f"{self.promise(address)}-earlier"
+
+    def abort(self, address: ObjectAddress, timestamp: Timestamp) -> str:
+        return f"{self.temporary(address.policy_index)}/abort-{address.hash_hex}-{timestamp.internal}"

@@ -21,6 +21,7 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
 from objstore.storage.files import metadata
 from objstore.storage.files.metadata import BadMetadata, Metadata, OverflowMissing
+from objstore.storage.fragments import Wanted, focused
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet, ObjectFile, overflow_name, resolve
 
@@ -84,7 +85,7 @@ class _Open(NamedTuple):
     metadata: Metadata
 
 
-def open_object(fs: Fs, directory: str, address: ObjectAddress) -> StoredObject | Absent:
+def open_object(fs: Fs, directory: str, address: ObjectAddress, wanted: Wanted = None) -> StoredObject | Absent:
     """Opens the object in a hash directory. Raises DamagedObject, NameMismatch or OSError."""
     for attempt in range(MAX_LISTINGS):
         try:
@@ -92,10 +93,11 @@ def open_object(fs: Fs, directory: str, address: ObjectAddress) -> StoredObject 
         except (FileNotFoundError, NotADirectoryError):
             return Absent()
         live = resolve(names)
-        if live.data is None:
-            return Absent(live.tombstone.timestamp if live.tombstone else None)
+        shown = live if wanted is None else focused(live, wanted)
+        if shown.data is None:
+            return Absent.of(live)
         try:
-            return _open_live(fs, directory, address, live, live.data)
+            return _open_live(fs, directory, address, shown, shown.data).among(live, shown.data)
         except (FileNotFoundError, OverflowMissing) as error:
             # The object was replaced after the listing. On the last attempt, assume that a file is really missing.
             if attempt == MAX_LISTINGS - 1:

@@ -16,8 +16,10 @@ from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_T
 from objstore.storage.files import metadata
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing
 from objstore.storage.files.reader import MAX_LISTINGS, FileBody, read_metadata
-from objstore.storage.replicas import DamagedObject, ObjectReplica, ObjectTimestamps, OpenReplica, times_of
+from objstore.storage.fragments import focused, fragment_in, parts_to_verify
+from objstore.storage.replicas import DamagedObject, ObjectReplica, ObjectTimestamps, OpenReplica, replica_of, times_of
 from objstore.storage.resolve import NOTHING, LiveSet, ObjectFile, overflow_owner, resolve
+from objstore.wire.fragments import Fragment
 
 
 def inventory(partition_path: str, suffix: str) -> list[ObjectReplica]:
@@ -26,9 +28,8 @@ def inventory(partition_path: str, suffix: str) -> list[ObjectReplica]:
     for hash_hex in sorted(_listed(f"{partition_path}/{suffix}")):
         if is_hash(hash_hex) and hash_hex.endswith(suffix):
             names = _listed(f"{partition_path}/{suffix}/{hash_hex}")
-            times = times_of(resolve(names))
-            if times is not None:
-                found.append(ObjectReplica(hash_hex, times, tuple(sorted(names))))
+            if (replica := replica_of(hash_hex, tuple(sorted(names)))) is not None:
+                found.append(replica)
     return found
 
 
@@ -56,16 +57,21 @@ def live_sets(partition_path: str, hashes: Iterable[str]) -> list[LiveSet]:
     return [_live(f"{partition_path}/{hash_hex[-3:]}/{hash_hex}") for hash_hex in hashes]
 
 
-def open_replica(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) -> OpenReplica | None:
+def open_replica(
+    fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets, fragment: Fragment | None = None
+) -> OpenReplica | None:
     """Opens the live files of one object. Returns None if it has been removed. Raises DamagedObject or OSError."""
     directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
     for attempt in range(MAX_LISTINGS):
         live = _live(directory)
-        times = times_of(live)
+        shown = focused(live, fragment)
+        times = times_of(shown)
         if times is None:
             return None
         try:
-            return _open(fs, directory, live, times, hash_hex, secrets)
+            opened = _open(fs, directory, shown, times, hash_hex, secrets)
+            opened.fragment = fragment_in(live, shown.data)
+            return opened
         except (FileNotFoundError, OverflowMissing) as error:
             if attempt == MAX_LISTINGS - 1:  # So many replacements are unlikely: a file is really missing.
                 raise DamagedObject(str(error)) from None
@@ -79,11 +85,13 @@ def confirm(fs: Fs, partition_path: str, hash_hex: str, secrets: HashSecrets) ->
 
     This is called before another replica is removed in reliance on this one. Raises DamagedObject or OSError.
     """
-    opened = open_replica(fs, partition_path, hash_hex, secrets)
-    if opened is None:
-        return False
-    opened.close()
-    sync_files(fs, f"{partition_path}/{hash_hex[-3:]}/{hash_hex}")
+    directory = f"{partition_path}/{hash_hex[-3:]}/{hash_hex}"
+    for fragment in parts_to_verify(_live(directory)):
+        opened = open_replica(fs, partition_path, hash_hex, secrets, fragment)
+        if opened is None:
+            return False
+        opened.close()
+    sync_files(fs, directory)
     return True
 
 
@@ -117,7 +125,7 @@ def removal_order(names: Collection[str]) -> list[str]:
     Overflow files go after their owners.
     """
     live = resolve(names)
-    data = [live.data.name] if live.data else []
+    data = [file.name for file in live.fragments or filter(None, [live.data])]
     others = [name for name in live.names if name not in data]
     owned = [name for name in names if overflow_owner(name) in live.names]
     # Obsolete files go first. They are harmless only while the files that supersede them exist.

@@ -14,15 +14,14 @@ checks only the suffix directories. It detects a missing object directory, but n
 
 from __future__ import annotations
 
-import hashlib
 import os
 
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import is_hash, is_suffix
-from objstore.storage.files.hashes import PICKLE, PartitionHashes
+from objstore.storage.files.hashes import EMPTY_HASH, PICKLE, PartitionHashes
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import ScrubResult
-from objstore.storage.resolve import TOMBSTONE, hash_parts, resolve
+from objstore.storage.resolve import TOMBSTONE, resolve, suffix_hash
 
 
 def scrub_partition(
@@ -66,8 +65,7 @@ def scrub_partition(
 def _hash_of(suffix_path: str, directories: list[str]) -> str:
     """Works like hashes.hash_suffix(), but changes nothing."""
     live_sets = (resolve(_listed(f"{suffix_path}/{name}")) for name in sorted(filter(is_hash, directories)))
-    text = "".join([part for live in live_sets for part in hash_parts(live)])
-    return hashlib.md5(text.encode(), usedforsecurity=False).hexdigest()
+    return suffix_hash(live_sets) or EMPTY_HASH
 
 
 def _needs_rehash(directory: str, hashed_ns: int, rules: CleaningRules) -> bool:

@@ -16,6 +16,7 @@ from objstore.storage.files import audit, recent, removal, replica
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
 from objstore.storage.resolve import LiveSet, data_name
+from objstore.wire.fragments import Fragment
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,8 +48,8 @@ class FilePartition:
     def body_bytes(self, replicas: Iterable[ObjectReplica]) -> int:
         return replica.body_bytes(self.path, replicas)
 
-    def open_replica(self, hash_hex: str) -> OpenReplica | None:
-        return replica.open_replica(self.fs, self.path, hash_hex, self.secrets)
+    def open_replica(self, hash_hex: str, fragment: Fragment | None = None) -> OpenReplica | None:
+        return replica.open_replica(self.fs, self.path, hash_hex, self.secrets, fragment)
 
     def confirm(self, hashes: Iterable[str]) -> set[str]:
         intact = set()
@@ -90,8 +91,9 @@ class FilePartition:
     def stored_size(self, hash_hex: str) -> int | None:
         return audit.data_size(self.location(hash_hex))
 
-    def examine(self, hash_hex: str) -> StoredObject | Absent:
-        return audit.examine(self.fs, self.secrets, self.location(hash_hex), self.address._replace(hash_hex=hash_hex))
+    def examine(self, hash_hex: str, fragment: Fragment | None = None) -> StoredObject | Absent:
+        address = self.address._replace(hash_hex=hash_hex)
+        return audit.examine(self.fs, self.secrets, self.location(hash_hex), address, fragment)
 
     def remove_leftovers(self, hash_hex: str, age_s: float) -> int:
         rules = CleaningRules(self.clock.now(), 0.0)

@@ -26,6 +26,7 @@ from mmap import PAGESIZE
 from types import TracebackType
 from typing import Self
 
+from objstore.core.errors import Conflict
 from objstore.core.hashing import partition_of
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.checksum import EMPTY, crc32c
@@ -43,6 +44,7 @@ from objstore.storage.promises import BootTime, Promise, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.resolve import data_name, overflow_name, overflow_owner
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.fragments import Fragment
 
 PREALLOCATE_FROM_BYTES = 1 << 16
 """A smaller body is written with one call, which allocates its blocks itself."""
@@ -61,6 +63,12 @@ It is entered under the partition's lock. The second argument says whether a pro
 
 def no_other_records(address: ObjectAddress, is_promise: bool) -> AbstractContextManager[tuple[str, ...]]:
     return nullcontext(())
+
+
+def refuse_aborted(layout: DeviceLayout, address: ObjectAddress, admission: WriteAdmission) -> None:
+    """Raises Conflict if the write prepares a fragment of a version that has been aborted."""
+    if admission.is_prepare and os.access(layout.abort(address, admission.timestamp), os.F_OK):
+        raise Conflict(address.name, admission.timestamp)
 
 
 class AnonymousFile:
@@ -173,6 +181,7 @@ class AnonymousFile:
                     self._other_records(self.address, False) as others,
                 ):
                     if admission is not None:
+                        refuse_aborted(self.layout, self.address, admission)
                         found = Promise.read(self.fs, promise)
                         admission.check(found, self.address.name, partial(live_in, self.directory, others))
                     try:
@@ -307,12 +316,18 @@ class DiskWriter:
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
         stored = Metadata(self._file.address.name, data_headers(timestamp, headers, self._size, self._crc))
-        admission = WriteAdmission(timestamp, order, self._boot_time)
+        admission = WriteAdmission(timestamp, order, self._boot_time, fragment=fragment)
         with disk_errors(self._file.address.device):
             self._file.publish(
-                data_name(timestamp), stored, next_part_power, self._rules(), admission, is_small=self.ends_quickly
+                data_name(timestamp, fragment),
+                stored,
+                next_part_power,
+                self._rules(),
+                admission,
+                is_small=self.ends_quickly,
             )
 
     def __enter__(self) -> Self:

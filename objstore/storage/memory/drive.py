@@ -11,6 +11,7 @@ import threading
 from dataclasses import dataclass, field
 
 from objstore.core.change_tokens import TOKEN_BYTES
+from objstore.core.timestamp import Timestamp
 from objstore.storage.address import ObjectAddress
 from objstore.storage.memory.records import MemoryObject
 from objstore.storage.promises import Promise
@@ -36,6 +37,7 @@ class MemoryDrive:
     """One drive. The caller holds `lock` for every access, and does not wait for anything meanwhile.
 
     promises, earlier_promises: The two promises of each object (storage/promises.py), by policy index and hash.
+    aborted: The policy index, hash and timestamp of each aborted version.
     """
 
     path: str
@@ -43,6 +45,7 @@ class MemoryDrive:
     quarantined: list[MemoryObject] = field(default_factory=list)
     promises: dict[tuple[int, str], Promise] = field(default_factory=dict)
     earlier_promises: dict[tuple[int, str], Promise] = field(default_factory=dict)
+    aborted: set[tuple[int, str, Timestamp]] = field(default_factory=set)
     lock: threading.RLock = field(default_factory=threading.RLock)
 
     def contents(self, policy_index: int, partition: str) -> PartitionContents:
@@ -58,6 +61,16 @@ class MemoryDrive:
         contents = self.partitions[address.policy_index, address.partition]
         contents.touch()
         return contents.objects.pop(address.hash_hex)
+
+    def remove_files(self, address: ObjectAddress, names: list[str]) -> MemoryObject:
+        """Removes some existing records of an object, and returns them."""
+        found = self.find(address)
+        removed = MemoryObject(found.name, {name: found.files.pop(name) for name in names})
+        if names:
+            self.contents(address.policy_index, address.partition).touch()
+            if not found.files:
+                self.remove(address)
+        return removed
 
 
 def memory_drive(path: str, inode: int | None = None) -> MemoryDrive:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from types import TracebackType
 from typing import Self
 
-from objstore.core.errors import Corrupt, NameCollision, Promised
+from objstore.core.errors import Conflict, Corrupt, NameCollision, Promised
 from objstore.core.hashing import suffix_of
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.runtime.checksum import EMPTY, crc32c
@@ -20,6 +19,17 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import CONTENT_TYPE_TIMESTAMP, TIMESTAMP, Absent, Batch, StoredObject, Writer, data_headers
+from objstore.storage.fragments import (
+    Wanted,
+    commit_result,
+    discarded_names,
+    focused,
+    holds_only,
+    is_committed,
+    is_one_of_several,
+    removed_names,
+    unmarked,
+)
 from objstore.storage.memory.drive import MemoryDrive, PartitionContents, memory_drive
 from objstore.storage.memory.packing import MemoryPacking
 from objstore.storage.memory.records import MemoryFile, MemoryObject
@@ -27,9 +37,10 @@ from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.promises import BootTime, Promise, WriteAdmission, refuse_newer, unresolved_promises
 from objstore.storage.reclaim import RECLAIM_AGE_S, CleaningRules, reclaimable
 from objstore.storage.replicas import DamagedObject, ScrubResult
-from objstore.storage.resolve import LiveSet, data_name, hash_parts, meta_name, tombstone_name
+from objstore.storage.resolve import LiveSet, committed_name, data_name, meta_name, suffix_hash, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.fragments import CommitResult, Fragment
 
 _NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
 
@@ -48,16 +59,18 @@ class MemoryEngine:
         self._clock = clock
         self._reclaim_age_s = reclaim_age_s
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
         drive = self.drive(address.device)
         with drive.lock:
             found = drive.find(address)
-            if found.live.data is not None and found.name != address.name:
+            data = focused(found.live, preferences).data
+            if data is not None and found.name != address.name:
                 raise NameCollision(address.name)
             try:
-                return found.open(address)
+                return found.open(address, preferences)
             except DamagedObject as error:
-                drive.quarantined.append(drive.remove(address))
+                assert data is not None, "only data can be damaged"
+                self.quarantine(address, data.timestamp, data.fragment_index)
                 raise Corrupt(address.name, error.reason) from None
 
     def live(self, address: ObjectAddress) -> LiveSet:
@@ -81,9 +94,11 @@ class MemoryEngine:
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
         file = MemoryFile(data_headers(timestamp, headers, len(body), crc), bytes(body))
-        self.put_file(address, data_name(timestamp), file, WriteAdmission(timestamp, order, self._boot_time))
+        admission = WriteAdmission(timestamp, order, self._boot_time, fragment=fragment)
+        self.put_file(address, data_name(timestamp, fragment), file, admission)
 
     def post(
         self,
@@ -112,6 +127,41 @@ class MemoryEngine:
         file = MemoryFile({TIMESTAMP: timestamp.internal})
         self.put_file(address, tombstone_name(timestamp), file, WriteAdmission(timestamp, order, self._boot_time))
 
+    def commit_version(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        *,
+        is_forced: bool = False,
+        next_part_power: int | None = None,
+    ) -> CommitResult:
+        drive, key = self.drive(address.device), (*_promise_key(address), timestamp)
+        with drive.lock:
+            found = drive.find(address)
+            result = commit_result(found.live, timestamp, lambda: not is_forced and key in drive.aborted)
+            if result is CommitResult.COMMITTED:
+                for file in unmarked(found.live, timestamp):
+                    self._add(drive, address, committed_name(file.name), found.files[file.name])
+            return result
+
+    def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        drive = self.drive(address.device)
+        with drive.lock:
+            if is_committed(drive.find(address).live, timestamp):
+                return False
+            drive.aborted.add((*_promise_key(address), timestamp))
+            return True
+
+    def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        drive = self.drive(address.device)
+        with drive.lock:
+            live = drive.find(address).live
+            drive.remove_files(address, discarded_names(live, timestamp))
+            return not is_committed(live, timestamp)
+
+    def remove_fragment(self, address: ObjectAddress, fragment: Fragment) -> None:
+        self._remove(address, fragment.timestamp, fragment.index)
+
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
         return nullcontext(SeparateWrites(self))
 
@@ -125,7 +175,7 @@ class MemoryEngine:
                 raise Promised(address.name, found.timestamp)
             if found is not None and found.is_later_than(drive.earlier_promises.get(key)):
                 drive.earlier_promises[key] = found
-            drive.promises[key] = Promise(timestamp, now.now_s, now.boot, live.names)
+            drive.promises[key] = Promise(timestamp, now.now_s, now.boot, live.visible_names)
 
     def withdraw(self, address: ObjectAddress, timestamp: Timestamp) -> None:
         drive, key = self.drive(address.device), _promise_key(address)
@@ -139,11 +189,17 @@ class MemoryEngine:
         with drive.lock:
             return unresolved_promises(drive.promises.get(key), drive.earlier_promises.get(key), self._boot_time())
 
-    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
+    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
         drive = self.drive(address.device)
         with drive.lock:
             live = drive.find(address).live
-            if not live.names or (seen is not None and (live.data is None or live.data.timestamp != seen)):
+            if seen is not None and is_one_of_several(live, seen, index):
+                removed = self._remove(address, seen, index)
+                if not removed.files:
+                    return None
+                drive.quarantined.append(removed)
+                return address.hash_hex
+            if not live.names or (seen is not None and not holds_only(live, seen, index)):
                 return None
             drive.quarantined.append(drive.remove(address))
             return address.hash_hex
@@ -158,17 +214,13 @@ class MemoryEngine:
         relist: bool = False,
     ) -> dict[str, str]:
         drive = self.drive(device)
-        parts: dict[str, str] = {}
+        live_sets: dict[str, list[LiveSet]] = {}
         with drive.lock:
             contents = drive.contents(policy_index, partition)
             self._reclaim(contents)
             for hash_hex, found in sorted(contents.objects.items()):
-                parts[suffix_of(hash_hex)] = parts.get(suffix_of(hash_hex), "") + "".join(hash_parts(found.live))
-        return {
-            suffix: hashlib.md5(text.encode(), usedforsecurity=False).hexdigest()
-            for suffix, text in parts.items()
-            if text
-        }
+                live_sets.setdefault(suffix_of(hash_hex), []).append(found.live)
+        return {suffix: digest for suffix, each in live_sets.items() if (digest := suffix_hash(each))}
 
     def overlooked(
         self, device: str, policy_index: int, partition: str, *, is_quick: bool = False, since_ns: int | None = None
@@ -218,16 +270,28 @@ class MemoryEngine:
             self.fs.make_directories(DriveDirectories(drive.path).data(address.policy_index))
         with drive.lock:
             if admission is not None:
+                if admission.is_prepare and (*key, admission.timestamp) in drive.aborted:
+                    raise Conflict(address.name, admission.timestamp)
                 admission.check(drive.promises.get(key), address.name, lambda: drive.find(address).live)
                 if admission.order is WriteOrder.PROMISED:
                     del drive.promises[key]
-            contents = drive.partitions.setdefault((address.policy_index, address.partition), PartitionContents())
-            found = contents.objects.setdefault(address.hash_hex, MemoryObject(address.name))
-            found.files[name] = file
-            found.changed_ns = self._clock.now().ticks * _NS_PER_TICK
-            for obsolete in found.live.obsolete:
-                del found.files[obsolete]
-            contents.touch()
+            self._add(drive, address, name, file)
+
+    def _add(self, drive: MemoryDrive, address: ObjectAddress, name: str, file: MemoryFile) -> None:
+        contents = drive.partitions.setdefault((address.policy_index, address.partition), PartitionContents())
+        found = contents.objects.setdefault(address.hash_hex, MemoryObject(address.name))
+        found.files[name] = file
+        found.changed_ns = self._clock.now().ticks * _NS_PER_TICK
+        for obsolete in found.live.obsolete:
+            del found.files[obsolete]
+        contents.touch()
+
+    def _remove(self, address: ObjectAddress, timestamp: Timestamp, index: int | None) -> MemoryObject:
+        drive = self.drive(address.device)
+        with drive.lock:
+            if is_committed(drive.find(address).live, timestamp):
+                self.commit_version(address, timestamp)  # The other indexes may be committed only through this one.
+            return drive.remove_files(address, removed_names(drive.find(address).live, timestamp, index))
 
     def _reclaim(self, contents: PartitionContents) -> None:
         rules = self._rules()
@@ -272,8 +336,9 @@ class _MemoryWriter:
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
-        self._engine.store(self._address, self._content, self._crc, timestamp, headers, order=order)
+        self._engine.store(self._address, self._content, self._crc, timestamp, headers, order=order, fragment=fragment)
 
     def __enter__(self) -> Self:
         return self

@@ -9,6 +9,7 @@ from hashlib import blake2b
 
 from objstore.runtime.checksum import crc32c, parse_crc
 from objstore.storage.engine import CRC_HEADER
+from objstore.storage.fragments import parts_to_verify
 from objstore.storage.memory.stored_partition import MemoryPartition
 from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, ScrubResult
@@ -46,7 +47,9 @@ class MemoryPacking:
         for partition, hash_hex in objects:
             opened = None
             with suppress(DamagedObject):
-                opened = self.partition(partition).open_replica(hash_hex)
+                stored = self.partition(partition)
+                first, *others = parts_to_verify(*stored.live_sets([hash_hex]))
+                opened = None if others else stored.open_replica(hash_hex, first)
             yield records_of(opened, int(partition)) if opened is not None and _is_small_and_intact(opened) else None
 
     def remove_confirmed(self, partition: str, confirmed: Iterable[ObjectReplica], unsafe_since_ns: int | None) -> int:

@@ -8,8 +8,10 @@ from objstore.storage import metadata_merge
 from objstore.storage.address import ObjectAddress
 from objstore.storage.body import BodyInMemory
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP, Absent, StoredObject
+from objstore.storage.fragments import Wanted, focused, fragment_in
 from objstore.storage.replicas import DamagedObject, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, ObjectFile, resolve
+from objstore.wire.fragments import Fragment
 
 
 @dataclass(slots=True)
@@ -36,11 +38,12 @@ class MemoryObject:
     def live(self) -> LiveSet:
         return resolve(self.files)
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def open(self, address: ObjectAddress, wanted: Wanted = None) -> StoredObject | Absent:
         """Returns the object with its merged metadata. Raises DamagedObject."""
-        live = self.live
+        everything = self.live
+        live = focused(everything, wanted)
         if live.data is None:
-            return Absent(live.tombstone.timestamp if live.tombstone else None)
+            return Absent.of(everything)
         data, written_at = self._checked(live.data), live.data.timestamp
         headers, typed_at = metadata_merge.without_timestamps(data.headers), written_at
         if live.meta is not None:
@@ -50,11 +53,12 @@ class MemoryObject:
             headers = metadata_merge.merged(data.headers, self.files[live.meta.name].headers, content_type, written_at)
         timestamp = live.meta.timestamp if live.meta else written_at
         body = BodyInMemory(data.content)
-        return StoredObject(address, timestamp, written_at, typed_at, len(data.content), headers, body)
+        stored = StoredObject(address, timestamp, written_at, typed_at, len(data.content), headers, body)
+        return stored.among(everything, live.data)
 
-    def open_replica(self) -> OpenReplica | None:
+    def open_replica(self, fragment: Fragment | None = None) -> OpenReplica | None:
         """Returns the unmerged records, or None if there is nothing to send. Raises DamagedObject."""
-        live = self.live
+        live = focused(self.live, fragment)
         times = times_of(live)
         if times is None:
             return None
@@ -65,7 +69,8 @@ class MemoryObject:
         if meta is not None and live.content_type_meta is not None:
             typed = self.files[live.content_type_meta.name].headers
             meta |= {key: typed[key] for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP) if key in typed}
-        return OpenReplica(self.name, times, dict(data.headers), meta, BodyInMemory(data.content), len(data.content))
+        body, found = BodyInMemory(data.content), fragment_in(self.live, live.data)
+        return OpenReplica(self.name, times, dict(data.headers), meta, body, len(data.content), found)
 
     def _checked(self, file: ObjectFile) -> MemoryFile:
         data = self.files[file.name]

@@ -12,11 +12,13 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.fragments import focused, parts_to_verify
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.memory.drive import MemoryDrive
 from objstore.storage.memory.records import MemoryObject
-from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, times_of
+from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, replica_of
 from objstore.storage.resolve import LiveSet, resolve
+from objstore.wire.fragments import Fragment
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,9 +36,9 @@ class MemoryPartition:
     def inventory(self, suffix: str) -> list[ObjectReplica]:
         with self.drive.lock:
             return [
-                ObjectReplica(hash_hex, times, tuple(sorted(found.files)))
+                replica
                 for hash_hex, found in sorted(self._objects.items())
-                if suffix_of(hash_hex) == suffix and (times := times_of(found.live)) is not None
+                if suffix_of(hash_hex) == suffix and (replica := replica_of(hash_hex, tuple(sorted(found.files))))
             ]
 
     def live_sets(self, hashes: Iterable[str]) -> list[LiveSet]:
@@ -51,16 +53,16 @@ class MemoryPartition:
                 if self._find(each.hash_hex).live.data == resolve(each.names).data
             )
 
-    def open_replica(self, hash_hex: str) -> OpenReplica | None:
+    def open_replica(self, hash_hex: str, fragment: Fragment | None = None) -> OpenReplica | None:
         with self.drive.lock:
-            return self._find(hash_hex).open_replica()
+            return self._find(hash_hex).open_replica(fragment)
 
     def confirm(self, hashes: Iterable[str]) -> set[str]:
         intact = set()
         with self.drive.lock:
             for hash_hex in hashes:
                 try:
-                    if self.open_replica(hash_hex) is not None:
+                    if all(self.open_replica(hash_hex, each) for each in parts_to_verify(self._find(hash_hex).live)):
                         intact.add(hash_hex)
                 except DamagedObject:
                     self.drive.quarantined.append(self.drive.remove(self._address(hash_hex)))
@@ -113,17 +115,17 @@ class MemoryPartition:
             data = found.live.data
             return None if data is None else len(found.files[data.name].content)
 
-    def examine(self, hash_hex: str) -> StoredObject | Absent:
+    def examine(self, hash_hex: str, fragment: Fragment | None = None) -> StoredObject | Absent:
         with self.drive.lock:
             found = self._find(hash_hex)
-            data = found.live.data
+            data = focused(found.live, fragment).data
             if data is None:
                 return Absent()
             file = found.files[data.name]
             reason = metadata_problem(file.headers, len(file.content), hash_of_name=hash_hex, directory_hash=hash_hex)
             if reason is not None:
                 raise AuditFailure(data, reason)
-            return found.open(self.address._replace(name=found.name, hash_hex=hash_hex))
+            return found.open(self.address._replace(name=found.name, hash_hex=hash_hex), fragment)
 
     def remove_leftovers(self, hash_hex: str, age_s: float) -> int:
         return 0

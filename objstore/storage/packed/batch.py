@@ -2,6 +2,9 @@
 
 A write becomes a record unless its body is too large, its address does not match the ring, or the object keeps a live
 file, as when a large object gets a POST. Such a write goes to the file engine, outside the log's lock.
+
+A prepared fragment is a record beside those of the older version. Its commit is a commit marker, a record without
+content, so the body is written once.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any, TypeVar
 
 from objstore.core.errors import DomainError
 from objstore.core.timestamp import Timestamp
@@ -18,6 +22,8 @@ from objstore.runtime.disk.errors import disk_errors
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE_TIMESTAMP, TIMESTAMP, Absent, StoredObject
 from objstore.storage.files.metadata import BadMetadata
+from objstore.storage.files.writer import refuse_aborted
+from objstore.storage.fragments import commit_result, files_of, unmarked
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.log import Transaction
 from objstore.storage.packed.objects import ObjectParts, file_names
@@ -25,10 +31,23 @@ from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, encode_
 from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, names_of
 from objstore.storage.promises import HELD_S, Promise, WriteAdmission
 from objstore.storage.replicas import DamagedObject, NameMismatch
-from objstore.storage.resolve import DATA, META, TOMBSTONE, data_name, meta_name, resolve, tombstone_name
+from objstore.storage.resolve import (
+    META,
+    TOMBSTONE,
+    LiveSet,
+    data_name,
+    marker_name,
+    meta_name,
+    resolve,
+    tombstone_name,
+)
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.fragments import CommitResult, Fragment
+
+T = TypeVar("T")
 
 _NEVER_WRITTEN = Absent()
+_NO_METADATA = encode_metadata("", {})
 _SECONDS_CHARACTERS = 16
 """The length of a timestamp without its offset. Names sort by time as far as this."""
 _WAITING_MAX = 256
@@ -77,6 +96,7 @@ class RecordWrites:
         crc: int,
         timestamp: Timestamp,
         order: WriteOrder,
+        fragment: Fragment | None = None,
     ) -> bool:
         """Adds a write as a record. Returns False, having done nothing, if it must become a file."""
         transaction, key = self._transaction, bytes.fromhex(address.hash_hex)
@@ -88,19 +108,41 @@ class RecordWrites:
         is_plain = (
             not files and order is not WriteOrder.PROMISED and not (self._has_promises and self._promise(address))
         )
-        if not is_plain or (row and not _supersedes(encoded, row)):
+        is_prepare = fragment is not None and not fragment.is_committed
+        if is_prepare:
+            admission = WriteAdmission(timestamp, order, self._drive.files.boot_time, fragment=fragment)
+            refuse_aborted(self._drive.layout, address, admission)
+        if not is_plain or (row and (is_prepare or not _supersedes(encoded, row))):
             before = (*names_of(row), *files)
-            after = resolve({*before, name}).names
-            if any(each in files and each != name for each in after):
+            live = resolve({*before, name})
+            after = live.names
+            if files and _belongs_with_files(name, live, files):
                 return False
             self._admit(address, before, WriteAdmission(timestamp, order, self._drive.files.boot_time, META in name))
             if name not in after:
                 return True
             if files:
-                self._superseded.append((address, (name, *resolve({*before, name}).obsolete)))
+                self._superseded.append((address, (name, *live.obsolete)))
             kind = ONLY if len(after) == 1 else ADDED
         transaction.add(kind, key, encoded, encode_metadata(address.name, headers), body, crc, transaction.now_ticks)
         return True
+
+    def commit_version(self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool) -> CommitResult:
+        """Commits the records of a version. It is MISSING if it also has a file, which needs its own commit."""
+        transaction, key, name = self._transaction, bytes.fromhex(address.hash_hex), marker_name(timestamp)
+        records, files = names_of(transaction.row(key)), self._files_of(address) if self._has_files else ()
+        live, layout = resolve({*records, *files} if files else records), self._drive.layout
+        result = commit_result(
+            live, timestamp, lambda: not is_forced and os.access(layout.abort(address, timestamp), os.F_OK)
+        )
+        if result is not CommitResult.COMMITTED:
+            return result
+        if name not in records and any(file.name in records for file in unmarked(live, timestamp)):
+            transaction.add(ADDED, key, name.encode(), _NO_METADATA, b"", 0, transaction.now_ticks)
+            if files:
+                self._superseded.append((address, resolve({*records, *files, name}).obsolete))
+        has_file = files and any(file.name not in records for file in files_of(live, timestamp))
+        return CommitResult.MISSING if has_file else result
 
     def finish(self, when_durable: Callable[[], object] | None = None) -> None:
         """Commits the writes, and then removes the promises that they fulfil and the files that they supersede."""
@@ -138,6 +180,14 @@ class RecordWrites:
                 self._drive.directory(address.partition, address.hash_hex)
             )
         return files
+
+
+def _belongs_with_files(name: str, live: LiveSet, files: tuple[str, ...]) -> bool:
+    """Returns whether a write must be a file, because a live file describes the same version of the object."""
+    independent = {name, *[file.name for file in (*live.fragments, *live.markers)]}
+    if live.data is not None and name.endswith(META):
+        independent.discard(live.data.name)
+    return any(each in files and each not in independent for each in live.names)
 
 
 def _supersedes(name: bytes, row: bytes) -> bool:
@@ -196,15 +246,16 @@ class PackedBatch:
         headers: Mapping[str, str],
         *,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
-        drive, size = self._drive, len(body)
+        drive, size, name = self._drive, len(body), data_name(timestamp, fragment)
         if size <= BODY_BYTES_MAX:
             drive.files.free_space.take(drive.layout.path, size)
-            if self._add(address, timestamp.internal + DATA, headers, bytes(body), crc, timestamp, order):
+            if self._add(address, name, headers, bytes(body), crc, timestamp, order, fragment):
                 return
         self._pause()
-        drive.files.store(address, body, crc, timestamp, headers, order=order)
-        drive.settle_after(address, data_name(timestamp))
+        drive.files.store(address, body, crc, timestamp, headers, order=order, fragment=fragment)
+        drive.settle_after(address, name)
 
     def post(
         self,
@@ -229,6 +280,14 @@ class PackedBatch:
             self._drive.files.delete(address, timestamp, order=order)
             self._drive.settle_after(address, tombstone_name(timestamp))
 
+    def commit_version(self, address: ObjectAddress, timestamp: Timestamp, *, is_forced: bool = False) -> CommitResult:
+        with self._errors:
+            result = (self._writes or self._resume()).commit_version(address, timestamp, is_forced)
+        if result is CommitResult.MISSING:
+            self._pause()
+            return self._drive.commit_files(address, timestamp, is_forced)
+        return result
+
     def _add(
         self,
         address: ObjectAddress,
@@ -238,9 +297,10 @@ class PackedBatch:
         crc: int,
         timestamp: Timestamp,
         order: WriteOrder,
+        fragment: Fragment | None = None,
     ) -> bool:
         try:
-            return (self._writes or self._resume()).add(address, name, headers, body, crc, timestamp, order)
+            return (self._writes or self._resume()).add(address, name, headers, body, crc, timestamp, order, fragment)
         except OSError:
             with self._errors:
                 raise
@@ -270,10 +330,10 @@ class PackedBatch:
 
 @dataclass(slots=True, eq=False)
 class _Waiting:
-    """A single write. `outcome` is what RecordWrites.add() returned or raised, once the transaction has ended."""
+    """A single write. `outcome` is what add() returned or raised, once the transaction has ended."""
 
-    add: Callable[[RecordWrites], bool]
-    outcome: bool | Exception | None = None
+    add: Callable[[RecordWrites], object]
+    outcome: Any = None
 
 
 class GroupCommit:
@@ -283,8 +343,8 @@ class GroupCommit:
         self._drive = drive
         self._waiting: deque[_Waiting] = deque()
 
-    def write(self, add: Callable[[RecordWrites], bool]) -> bool:
-        """Calls add() in a transaction, and returns its result when the transaction is durable."""
+    def write(self, add: Callable[[RecordWrites], T]) -> T:
+        """Calls add() in a transaction, and returns its result, which must not be None, when that is durable."""
         own = _Waiting(add)
         self._waiting.append(own)
         try:
@@ -298,12 +358,12 @@ class GroupCommit:
             writes.abandon()
         if isinstance(own.outcome, Exception):
             raise own.outcome
-        assert own.outcome is not None
-        return own.outcome
+        outcome: T = own.outcome
+        return outcome
 
     def _commit(self, writes: RecordWrites, own: _Waiting) -> None:
         """Commits a group. If that fails, the other writes keep no outcome, and their own threads try them again."""
-        group, outcomes = [own], list[bool | Exception]()
+        group, outcomes = [own], list[object]()
         try:
             with suppress(IndexError):
                 while len(group) < _WAITING_MAX:

@@ -11,6 +11,7 @@ from hashlib import blake2b
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.storage.address import is_suffix
 from objstore.storage.files import removal
+from objstore.storage.fragments import parts_to_verify
 from objstore.storage.outbox import intent_markers
 from objstore.storage.packed import extents
 from objstore.storage.packed.drive import PolicyDrive
@@ -20,7 +21,7 @@ from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, entries_of, names_o
 from objstore.storage.packed.view import LogView
 from objstore.storage.packing import DIGEST_BYTES, records_of
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, times_of
+from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, replica_of
 from objstore.storage.resolve import DATA, resolve
 from objstore.wire.replication.records import ReplicatedRecord
 
@@ -60,9 +61,13 @@ class BulkAccess:
             files = file_names(self.drive.directory(partition, hash_hex)) if hash_hex[-3:] in file_suffixes else ()
             names = tuple(sorted({*packed, *files})) if files or len(packed) > 1 else packed
             live = resolve(names)
-            base = live.data or live.tombstone
-            if base is not None and base.name in packed and key not in expired and (times := times_of(live)):
-                found.append(ObjectReplica(hash_hex, times, names))
+            if live.fragments:
+                is_packed = any(file.name in packed for file in (*live.fragments, live.tombstone) if file is not None)
+            else:
+                base = live.data or live.tombstone
+                is_packed = base is not None and base.name in packed and key not in expired
+            if is_packed and (replica := replica_of(hash_hex, names)):
+                found.append(replica)
         return found
 
     def is_all_packed(self, partition: str) -> bool:
@@ -123,14 +128,16 @@ class BulkAccess:
     def _records(self, view: LogView, partition: int, key: bytes, row: bytes) -> list[ReplicatedRecord] | None:
         position, size, _, _, name_size = ENTRY.unpack_from(row)
         try:
-            if len(row) == ENTRY_BYTES + name_size and row.endswith(b".data"):
+            if len(row) == ENTRY_BYTES + name_size and row.endswith(b".data") and b"#" not in row[ENTRY_BYTES:]:
                 name = row[ENTRY_BYTES:]
                 return [
                     ReplicatedRecord(
                         partition, "PUT", name[: -len(DATA)].decode(), *view.read(key, name, position, size)
                     )
                 ]
-            opened = ObjectParts(self.drive.fs, key, row, view.read, "", ()).open_replica()
+            parts = ObjectParts(self.drive.fs, key, row, view.read, "", ())
+            first, *others = parts_to_verify(parts.live)
+            opened = None if others else parts.open_replica(first)
         except DamagedObject:
             return None
         return None if opened is None else records_of(opened, partition)

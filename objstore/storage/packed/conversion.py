@@ -1,7 +1,7 @@
 """Moves the objects of a partition into the form that the engine wants.
 
 An object is durable in its new form before it is removed from the old one. A crash in between leaves it in both, which
-readers tolerate, and the next conversion completes the move. Names and timestamps stay the same, so neither
+readers tolerate, and the next conversion completes the move. Timestamps and visible names stay the same, so neither
 replication nor a promise notices anything.
 """
 
@@ -16,17 +16,18 @@ from typing import NamedTuple
 
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, TIMESTAMP, data_headers
+from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG, TIMESTAMP, data_headers
 from objstore.storage.files import audit, removal
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import read_metadata
+from objstore.storage.fragments import is_committed, unmarked
 from objstore.storage.integrity import body_problem
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import ObjectParts, consistently
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, Record, encode_metadata
 from objstore.storage.packed.rows import names_of
 from objstore.storage.replicas import DamagedObject
-from objstore.storage.resolve import DATA
+from objstore.storage.resolve import DATA, DURABLE, committed_name
 
 BATCH_OBJECTS = 128
 """The number of objects that share one sync of the log."""
@@ -71,9 +72,12 @@ class Conversion:
     def _read_files(self, parts: ObjectParts) -> dict[str, Record]:
         """Returns the live files of an object, or {} if they must stay. Corrupt ones are left to the auditor."""
         live, found = parts.live, {}
-        if live.unexpected or (parts.data_size() or 0) > BODY_BYTES_MAX:
+        if live.unexpected or any((parts.body_size(name) or 0) > BODY_BYTES_MAX for name in live.names):
             return {}
         for name in (name for name in live.names if name in parts.files):
+            if name.endswith(DURABLE):
+                found[name] = Record("", {}, b"", 0)
+                continue
             try:
                 path, headers = read_metadata(parts.fs, parts.directory, name)
             except (BadMetadata, FileNotFoundError):
@@ -125,13 +129,21 @@ class Conversion:
         for address, parts, records in moves:
             live = parts.live
             # The data goes first, because the file engine may reclaim an old POST that has none.
-            for file in filter(None, (live.data, live.tombstone, live.content_type_meta, live.meta)):
+            bodies = live.fragments or (live.data,)
+            for file in filter(None, (*bodies, live.tombstone, live.content_type_meta, live.meta)):
                 if file.name in records:
-                    path, headers, body, crc = records[file.name]
-                    if file is live.data:
+                    name, (path, headers, body, crc) = file.name, records[file.name]
+                    if file in bodies:
                         headers = data_headers(file.timestamp, headers, len(body), crc)
+                    if file in live.fragments:
+                        # Swift needs the ETag of an archive. A file records its commit in its name, without a marker.
+                        headers.setdefault(ETAG, md5(body, usedforsecurity=False).hexdigest())
+                        if is_committed(live, file.timestamp) and file in unmarked(live, file.timestamp):
+                            name = committed_name(name)
                     headers = {TIMESTAMP: file.timestamp.internal, **headers}
-                    drive.files.restore(address._replace(name=path), file.name, headers, body)
+                    drive.files.restore(address._replace(name=path), name, headers, body)
+            if live.data is not None and live.markers:
+                drive.files.commit_version(address, live.data.timestamp)
         with drive.log.begin() as transaction:
             for _, parts, records in moves:
                 present = names_of(transaction.row(parts.key))

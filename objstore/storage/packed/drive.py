@@ -10,6 +10,7 @@ from functools import partial
 
 from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError, NameCollision
 from objstore.core.hashing import HashSecrets
+from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.errors import disk_errors
 from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.engine import Absent, StoredObject
@@ -17,12 +18,14 @@ from objstore.storage.files import removal, replica
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
+from objstore.storage.fragments import Wanted, focused, removed_names
 from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.objects import ObjectParts, consistently, file_names, look_up
-from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of, restricted
 from objstore.storage.packed.view import LogView
 from objstore.storage.replicas import DamagedObject, NameMismatch
-from objstore.storage.resolve import overflow_owner
+from objstore.storage.resolve import LiveSet, overflow_owner
+from objstore.wire.fragments import CommitResult
 
 
 class PolicyDrive:
@@ -99,24 +102,30 @@ class PolicyDrive:
         parts = path.split("/", 3)
         return self.secrets.hash_path(*parts[1:]) if len(parts) == 4 and not parts[0] else ""
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def open(self, address: ObjectAddress, wanted: Wanted = None) -> StoredObject | Absent:
         """Implements Engine.open()."""
         with disk_errors(self.device):
             try:
-                return self.look(address).open(address)
+                return self.look(address).open(address, wanted)
             except (DamagedObject, NameMismatch, OSError, BadMetadata):
-                return self._open_carefully(address)
+                return self._open_carefully(address, wanted)
 
-    def _open_carefully(self, address: ObjectAddress) -> StoredObject | Absent:
+    def _open_carefully(self, address: ObjectAddress, wanted: Wanted) -> StoredObject | Absent:
         try:
-            return consistently(partial(self.look, address), lambda parts: parts.open(address))
+            return consistently(partial(self.look, address), lambda parts: parts.open(address, wanted))
         except DamagedObject as error:
             reason = error.reason
         except NameMismatch as error:
             if self.hash_of(error.name) == address.hash_hex:
                 raise NameCollision(address.name) from None
             reason = f"holds {error.name!r}, which belongs elsewhere"
-        self.quarantine_if(address, lambda parts: _is_damaged(parts, address))
+        parts = self.look(address)
+        file = focused(parts.live, wanted).data
+        if len(parts.live.fragments) < 2:
+            self.quarantine_if(address, lambda parts: _is_damaged(parts, address, wanted))
+        elif file is not None and _is_damaged(parts, address, wanted):
+            choose = partial(removed_names, timestamp=file.timestamp, index=file.fragment_index)
+            self.remove(address, choose, is_damaged=True)
         raise Corrupt(self.directory(address.partition, address.hash_hex), reason)
 
     # Changes
@@ -143,6 +152,31 @@ class PolicyDrive:
         """Settles an object after a durable write of a file. If that fails, hashing the suffix makes up for it."""
         with suppress(OSError, DomainError):
             self.settle(address, written)
+
+    def commit_files(
+        self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool, next_part_power: int | None = None
+    ) -> CommitResult:
+        """Commits the files of a version, and removes the records that it supersedes."""
+        result = self.files.commit_version(address, timestamp, is_forced=is_forced, next_part_power=next_part_power)
+        if result is CommitResult.COMMITTED:
+            self.settle_after(address, "")
+        return result
+
+    def remove(
+        self, address: ObjectAddress, choose: Callable[[LiveSet], list[str]], *, is_damaged: bool = False
+    ) -> str | None:
+        """Works like FragmentFiles.remove(), for both forms."""
+        view = self.log.checked_view(at_once=is_damaged)
+        self.settle(address)  # Superseded parts go first, or they would become live.
+        place = None
+        if view is not None:
+            with self.log.begin() as transaction:
+                parts = self.look_within(transaction, address)
+                if row := restricted(parts.row, choose(parts.live)):
+                    if is_damaged:
+                        place = self._copy_to_quarantine(transaction.view, parts._replace(row=row))
+                    transaction.keep(parts.key, [name for name in names_of(parts.row) if name not in names_of(row)])
+        return self.files.fragments(address).remove(choose, is_damaged=is_damaged) or place
 
     def sync_files(self, address: ObjectAddress) -> None:
         """Makes an object's files durable before a record is removed in reliance on them. rsync does not sync."""
@@ -189,9 +223,9 @@ class PolicyDrive:
         return place
 
 
-def _is_damaged(parts: ObjectParts, address: ObjectAddress) -> bool:
+def _is_damaged(parts: ObjectParts, address: ObjectAddress, wanted: Wanted) -> bool:
     try:
-        found = parts.open(address)
+        found = parts.open(address, wanted)
     except (DamagedObject, NameMismatch, BadMetadata):
         return True
     except FileNotFoundError:

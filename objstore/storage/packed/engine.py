@@ -19,13 +19,21 @@ from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Batch, StoredObject, Writer, WriteSettings
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout
+from objstore.storage.fragments import (
+    Wanted,
+    discarded_names,
+    holds_only,
+    is_committed,
+    is_one_of_several,
+    removed_names,
+)
 from objstore.storage.packed.batch import GroupCommit, PackedBatch, posted_headers
 from objstore.storage.packed.bulk import BulkAccess
 from objstore.storage.packed.compaction import Compaction
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import suffix_hashes
 from objstore.storage.packed.log import Log
-from objstore.storage.packed.objects import base_timestamp
+from objstore.storage.packed.objects import ObjectParts, base_timestamp
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.packed.rows import names_of
 from objstore.storage.packed.stored_partition import PackedPartition
@@ -35,6 +43,7 @@ from objstore.storage.replicas import ScrubResult
 from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tombstone_name
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
+from objstore.wire.fragments import CommitResult, Fragment
 
 _POSITION = struct.Struct("<Q")
 
@@ -47,6 +56,7 @@ class PackedEngine:
     reserve: The free space that uploads may not use.
     reclaim_age_s: How long tombstones are kept.
     idle_s: The time without use after which a log's files are closed, or None to keep them open.
+    erasure_coded: The indexes of the erasure-coded policies.
     """
 
     def __init__(
@@ -62,6 +72,7 @@ class PackedEngine:
         reclaim_age_s: float = RECLAIM_AGE_S,
         settings: WriteSettings | None = None,
         idle_s: float | None = None,
+        erasure_coded: Collection[int] = (),
     ) -> None:
         self.devices = devices
         self.fs = fs or Fs()
@@ -80,13 +91,14 @@ class PackedEngine:
             reclaim_age_s=reclaim_age_s,
             settings=settings,
             other_records=self._records_locked,
+            erasure_coded=erasure_coded,
         )
         self._drives: dict[tuple[str, int], tuple[PolicyDrive, GroupCommit]] = {}
 
     # Objects
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
-        return self.drive(address.device, address.policy_index).open(address)
+    def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
+        return self.drive(address.device, address.policy_index).open(address, preferences)
 
     def live(self, address: ObjectAddress) -> LiveSet:
         with disk_errors(address.device):
@@ -114,13 +126,16 @@ class PackedEngine:
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
-        drive, name = self.drive(address.device, address.policy_index), data_name(timestamp)
+        drive, name = self.drive(address.device, address.policy_index), data_name(timestamp, fragment)
         if self._is_packing and len(body) <= BODY_BYTES_MAX:
             self._files.free_space.take(drive.layout.path, len(body))
-            if self._add(address, name, headers, bytes(body), crc, timestamp, order):
+            if self._add(address, name, headers, bytes(body), crc, timestamp, order, fragment):
                 return
-        self._files.store(address, body, crc, timestamp, headers, next_part_power=next_part_power, order=order)
+        self._files.store(
+            address, body, crc, timestamp, headers, next_part_power=next_part_power, order=order, fragment=fragment
+        )
         drive.settle_after(address, name)
 
     def post(
@@ -159,6 +174,36 @@ class PackedEngine:
         self._files.delete(address, timestamp, next_part_power=next_part_power, order=order)
         drive.settle_after(address, name)
 
+    def commit_version(
+        self,
+        address: ObjectAddress,
+        timestamp: Timestamp,
+        *,
+        is_forced: bool = False,
+        next_part_power: int | None = None,
+    ) -> CommitResult:
+        drive = self.drive(address.device, address.policy_index)
+        group = self._drives[address.device, address.policy_index][1]
+        with disk_errors(address.device):
+            if drive.look(address).row:
+                result = group.write(lambda writes: writes.commit_version(address, timestamp, is_forced))
+                if result is not CommitResult.MISSING:
+                    return result
+        return drive.commit_files(address, timestamp, is_forced, next_part_power)
+
+    def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        return self._files.abort_version(address, timestamp)
+
+    def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        with disk_errors(address.device):
+            self.drive(address.device, address.policy_index).remove(
+                address, partial(discarded_names, timestamp=timestamp)
+            )
+        return not is_committed(self.live(address), timestamp)
+
+    def remove_fragment(self, address: ObjectAddress, fragment: Fragment) -> None:
+        self._remove(address, fragment.timestamp, fragment.index, is_damaged=False)
+
     def batch(self, device: str, policy_index: int) -> AbstractContextManager[Batch]:
         drive = self.drive(device, policy_index)
         return PackedBatch(drive) if self._is_packing else nullcontext(SeparateWrites(self))
@@ -172,10 +217,17 @@ class PackedEngine:
     def unresolved_promises(self, address: ObjectAddress) -> list[UnresolvedPromise]:
         return self._files.unresolved_promises(address)
 
-    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None) -> str | None:
-        drive = self.drive(address.device, address.policy_index)
+    def quarantine(self, address: ObjectAddress, seen: Timestamp | None = None, index: int | None = None) -> str | None:
+        if seen is not None and is_one_of_several(self.live(address), seen, index):
+            return self._remove(address, seen, index, is_damaged=True)
+
+        def is_corrupt(parts: ObjectParts) -> bool:
+            if seen is None:
+                return True
+            return holds_only(parts.live, seen, index) if parts.live.fragments else base_timestamp(parts) == seen
+
         with disk_errors(address.device):
-            return drive.quarantine_if(address, lambda parts: seen is None or base_timestamp(parts) == seen)
+            return self.drive(address.device, address.policy_index).quarantine_if(address, is_corrupt)
 
     # Partitions
 
@@ -258,13 +310,23 @@ class PackedEngine:
         crc: int,
         timestamp: Timestamp,
         order: WriteOrder,
+        fragment: Fragment | None = None,
     ) -> bool:
         """Durably writes a record, or returns False if the write must become a file."""
         drive, group = self._drives[address.device, address.policy_index]
         with disk_errors(address.device):
             return drive.log.power() is not None and group.write(
-                lambda writes: writes.add(address, name, headers, body, crc, timestamp, order)
+                lambda writes: writes.add(address, name, headers, body, crc, timestamp, order, fragment)
             )
+
+    def _remove(
+        self, address: ObjectAddress, timestamp: Timestamp, index: int | None, *, is_damaged: bool
+    ) -> str | None:
+        if is_committed(self.live(address), timestamp):
+            self.commit_version(address, timestamp)  # The other indexes may be committed only through this one.
+        with disk_errors(address.device):
+            choose = partial(removed_names, timestamp=timestamp, index=index)
+            return self.drive(address.device, address.policy_index).remove(address, choose, is_damaged=is_damaged)
 
     @contextmanager
     def _records_locked(self, address: ObjectAddress, is_promise: bool) -> Iterator[tuple[str, ...]]:

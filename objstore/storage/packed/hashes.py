@@ -16,7 +16,7 @@ from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import file_names
 from objstore.storage.packed.rows import ENTRY_BYTES, names_of
 from objstore.storage.reclaim import CleaningRules, reclaimable
-from objstore.storage.resolve import hash_parts, resolve
+from objstore.storage.resolve import resolve, suffix_hash
 
 _PLAIN_SIZES = frozenset(ENTRY_BYTES + len(name) for name in ("0000000000.00000.data", "0000000000.00000.ts"))
 """The sizes of a row with one record whose timestamp has no offset. Unless it is a POST, its name is its hash part."""
@@ -42,11 +42,13 @@ def suffix_hashes(
         by_suffix[hash_hex[-3:]][hash_hex] = row
     for suffix, objects in by_suffix.items():
         if suffix in file_suffixes or suffix in hashes:
-            text = _text_with_files(f"{directory}/{suffix}", objects)
+            digest = _hash_with_files(f"{directory}/{suffix}", objects)
+        elif all(map(_is_plain, objects.values())):
+            digest = md5(b"".join([row[ENTRY_BYTES:] for row in objects.values()]), usedforsecurity=False).hexdigest()
         else:
-            text = b"".join(map(_text_of_row, objects.values()))
-        if text:
-            hashes[suffix] = md5(text, usedforsecurity=False).hexdigest()
+            digest = suffix_hash(resolve(names_of(row)) for row in objects.values())
+        if digest:
+            hashes[suffix] = digest
     return hashes
 
 
@@ -76,16 +78,14 @@ def _reclaim(drive: PolicyDrive, partition: str, keys: Iterable[bytes], rules: C
     return True
 
 
-def _text_of_row(row: bytes) -> bytes:
-    if len(row) in _PLAIN_SIZES and not row.endswith(b".meta"):
-        return row[ENTRY_BYTES:]
-    return "".join(hash_parts(resolve(names_of(row)))).encode()
+def _is_plain(row: bytes) -> bool:
+    return len(row) in _PLAIN_SIZES and not row.endswith(b".meta")
 
 
-def _text_with_files(directory: str, rows: Mapping[str, bytes]) -> bytes:
+def _hash_with_files(directory: str, rows: Mapping[str, bytes]) -> str:
     listed = set(filter(is_hash, file_names(directory)))
-    parts = []
+    live_sets = []
     for hash_hex in sorted(listed | rows.keys()):
         files = file_names(f"{directory}/{hash_hex}") if hash_hex in listed else ()
-        parts += hash_parts(resolve({*files, *names_of(rows.get(hash_hex, b""))}))
-    return "".join(parts).encode()
+        live_sets.append(resolve({*files, *names_of(rows.get(hash_hex, b""))}))
+    return suffix_hash(live_sets)

@@ -19,7 +19,7 @@ from objstore.storage.packed.records import ADDED, FIELDS, HEADER, HEADER_BYTES,
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion, present_volumes, scan
 from objstore.storage.replicas import DamagedObject
-from objstore.storage.resolve import resolve
+from objstore.storage.resolve import DATA, DURABLE, resolve
 from objstore.storage.stored_file import PackedRecord, StoredFile
 
 COPY_SUFFIX = ".record"
@@ -88,7 +88,7 @@ class PackedInspector:
 def _described(name: str, record: Record, hash_hex: str, partition: str, policy_index: int | None) -> StoredFile:
     path, headers, body, crc = record
     timestamp = _timestamp_of(name)
-    if resolve([name]).data is None:
+    if not name.endswith(DATA):
         return StoredFile(path, {TIMESTAMP: timestamp.internal, **headers}, 0, None, hash_hex, partition, policy_index)
     headers = data_headers(timestamp, headers, len(body), crc)
     return StoredFile(path, headers, len(body), [body].__iter__, hash_hex, partition, policy_index)
@@ -110,7 +110,7 @@ def _intact_records(drive: Path, top: str) -> Iterator[tuple[Path, bytes, str, R
                 for offset, size, kind, key, name, *_ in islice(
                     scan(file.fd, volume.salt, 0, volume.size), _SAMPLED_RECORDS_MAX
                 ):
-                    if kind in (ONLY, ADDED):
+                    if kind in (ONLY, ADDED) and not name.endswith(DURABLE.encode()):
                         with suppress(DamagedObject):
                             record = decode(os.pread(file.fd, size, offset), offset, key, name)
                             yield directory / volume.name, key, name.decode(), record
@@ -118,6 +118,6 @@ def _intact_records(drive: Path, top: str) -> Iterator[tuple[Path, bytes, str, R
 
 def _timestamp_of(name: str) -> Timestamp:
     live = resolve([name])
-    file = live.data or live.tombstone or live.meta
+    file = live.data or live.tombstone or live.meta or next(iter((*live.fragments, *live.markers)), None)
     assert file is not None, "only the names of resolve.py are stored"
     return file.timestamp

@@ -26,9 +26,9 @@ from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import records
 from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
 from objstore.storage.packed.index import Index, IndexDamaged
-from objstore.storage.packed.records import FIELDS, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
+from objstore.storage.packed.records import ALL_BUT, FIELDS, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
 from objstore.storage.packed.recovery import Recovery
-from objstore.storage.packed.rows import ENTRY, OFFSET_BITS, OFFSET_MASK, applied
+from objstore.storage.packed.rows import ENTRY, NAME_BYTES_MAX, OFFSET_BITS, OFFSET_MASK, applied, names_of
 from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, Scanned, UnknownVersion, Volume, read_manifest, write_manifest
 
@@ -420,7 +420,11 @@ class Transaction:
 
     def keep(self, key: bytes, names: Collection[str] = ()) -> None:
         """Removes the records of a key, except those with these names."""
-        self.add(KEEP, key, " ".join(names).encode(), b"", b"", 0, self.now_ticks)
+        lists = [" ".join(names)]
+        if len(lists[0]) > NAME_BYTES_MAX:  # Only an object with many fragments has that many records.
+            lists = [ALL_BUT + name for name in names_of(self.row(key)) if name not in names]
+        for text in lists:
+            self.add(KEEP, key, text.encode(), b"", b"", 0, self.now_ticks)
 
     def note_promise(self) -> None:
         """Makes the writers of all processes look for promises from now on."""

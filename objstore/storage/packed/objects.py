@@ -26,11 +26,13 @@ from objstore.storage.engine import (
 )
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import MAX_LISTINGS, FileBody, effective_headers, read_metadata
+from objstore.storage.fragments import Wanted, focused, fragment_in
 from objstore.storage.packed.records import Record
 from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, NAME_SIZE_AT, entries_of, names_of
 from objstore.storage.packed.view import LogView
 from objstore.storage.replicas import DamagedObject, NameMismatch, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, resolve
+from objstore.wire.fragments import Fragment
 
 T = TypeVar("T")
 Read = Callable[[bytes, bytes, int, int], Record]
@@ -61,12 +63,13 @@ class ObjectParts(NamedTuple):
     def live(self) -> LiveSet:
         return resolve(self.names)
 
-    def open(self, address: ObjectAddress) -> StoredObject | Absent:
+    def open(self, address: ObjectAddress, wanted: Wanted = None) -> StoredObject | Absent:
         """Opens the object. If the address has no name, it gets the stored one. Raises NameMismatch."""
-        live = resolve(self.names)
+        everything = resolve(self.names)
+        live = everything if wanted is None else focused(everything, wanted)
         data = live.data
         if data is None:
-            return Absent(live.tombstone.timestamp if live.tombstone else None)
+            return Absent.of(everything)
         path, headers, body, size = self._open_data(data.name)
         try:
             if path != address.name:
@@ -75,15 +78,19 @@ class ObjectParts(NamedTuple):
                 address = address._replace(name=path)
             if live.meta is None:
                 headers = metadata_merge.without_timestamps(headers) if TIMESTAMP in headers else headers
-                return StoredObject(address, data.timestamp, data.timestamp, data.timestamp, size, headers, body)
+                stored = StoredObject(address, data.timestamp, data.timestamp, data.timestamp, size, headers, body)
+                return stored.among(everything, data) if live.fragments else stored
             headers, typed_at = effective_headers(lambda name: self.metadata(name)[1], live, data, headers)
         except BaseException:
             body.close()
             raise
-        return StoredObject(address, live.meta.timestamp, data.timestamp, typed_at, size, headers, body)
+        return StoredObject(address, live.meta.timestamp, data.timestamp, typed_at, size, headers, body).among(
+            everything, data
+        )
 
-    def open_replica(self) -> OpenReplica | None:
-        live = resolve(self.names)
+    def open_replica(self, fragment: Fragment | None = None) -> OpenReplica | None:
+        everything = resolve(self.names)
+        live = focused(everything, fragment)
         times = times_of(live)
         if times is None:
             return None
@@ -96,7 +103,7 @@ class ObjectParts(NamedTuple):
             posted |= {key: typed[key] for key in (CONTENT_TYPE, CONTENT_TYPE_TIMESTAMP) if key in typed}
         path, headers, body, size = self._open_data(live.data.name)
         headers.setdefault(TIMESTAMP, times.data.internal)
-        return OpenReplica(path, times, headers, posted, body, size)
+        return OpenReplica(path, times, headers, posted, body, size, fragment_in(everything, live.data))
 
     def metadata(self, name: str) -> tuple[str, dict[str, str]]:
         """Returns the path and the headers that one record or file holds."""
@@ -121,12 +128,14 @@ class ObjectParts(NamedTuple):
     def data_size(self) -> int | None:
         """Returns the number of bytes stored for the live body, or None if there is none."""
         data = self.live.data
-        if data is None:
-            return None
-        if (entry := entries_of(self.row).get(data.name)) is not None:
+        return None if data is None else self.body_size(data.name)
+
+    def body_size(self, name: str) -> int | None:
+        """Returns the number of bytes in the body of one record or file, or None if it no longer exists."""
+        if (entry := entries_of(self.row).get(name)) is not None:
             return entry.body_size
         try:
-            return os.lstat(f"{self.directory}/{data.name}").st_size
+            return os.lstat(f"{self.directory}/{name}").st_size
         except FileNotFoundError:
             return None
 

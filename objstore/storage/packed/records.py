@@ -38,7 +38,10 @@ ONLY = 1
 ADDED = 2
 """The kind of a write that joins the earlier records of its key, as a POST does."""
 KEEP = 3
-"""The kind that removes the earlier records of its key, except those that its name lists, separated by spaces."""
+"""The kind that removes the earlier records of its key, except those that its name lists, separated by spaces.
+
+If its name begins with ALL_BUT, it removes only the record that the rest of the name names."""
+ALL_BUT = "!"
 FILLER = 4
 """The kind that covers bytes without records. Its body size says how many, and its body is not checked."""
 

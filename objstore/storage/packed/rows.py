@@ -13,7 +13,7 @@ from collections.abc import Collection
 from hashlib import md5
 from typing import NamedTuple
 
-from objstore.storage.packed.records import KEEP
+from objstore.storage.packed.records import ALL_BUT, KEEP
 from objstore.storage.resolve import resolve
 
 OFFSET_BITS = 32
@@ -22,6 +22,7 @@ ENTRY = struct.Struct("<QIIQB")
 """The position, size, body size, time of writing and name size of a record."""
 ENTRY_BYTES = ENTRY.size
 NAME_SIZE_AT = ENTRY_BYTES - 1
+NAME_BYTES_MAX = 255
 
 
 class Entry(NamedTuple):
@@ -64,7 +65,8 @@ def restricted(row: bytes, names: Collection[str]) -> bytes:
 def applied(row: bytes, kind: int, entry: bytes) -> bytes:
     """Returns a row after a record of the kind ADDED or KEEP, which is given as an encoded entry."""
     if kind == KEEP:
-        return restricted(row, entry[ENTRY_BYTES:].decode().split())
+        names = entry[ENTRY_BYTES:].decode()
+        return restricted(row, entries_of(row).keys() - {names[1:]} if names.startswith(ALL_BUT) else names.split())
     both = row + entry
     return restricted(both, resolve(entries_of(both)).names)
 

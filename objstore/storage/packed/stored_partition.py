@@ -14,13 +14,15 @@ from objstore.storage.address import is_suffix
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.removal import REPLICATION_LOCK
 from objstore.storage.files.stored_partition import FilePartition
+from objstore.storage.fragments import focused, parts_to_verify
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.packed.bulk import BulkAccess, is_written_since
 from objstore.storage.packed.conversion import Conversion
 from objstore.storage.packed.objects import ObjectParts, consistently, file_names
 from objstore.storage.packed.rows import ENTRY, names_of
-from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, times_of
+from objstore.storage.replicas import AuditFailure, DamagedObject, ObjectReplica, OpenReplica, replica_of
 from objstore.storage.resolve import LiveSet, resolve
+from objstore.wire.fragments import Fragment
 
 
 class PackedPartition:
@@ -51,8 +53,8 @@ class PackedPartition:
         for hash_hex, row in rows.items():
             files = file_names(f"{directory}/{hash_hex}") if hash_hex in in_files else ()
             names = tuple(sorted({*names_of(row), *files}))
-            if (times := times_of(resolve(names))) is not None:
-                found.append(ObjectReplica(hash_hex, times, names))
+            if (replica := replica_of(hash_hex, names)) is not None:
+                found.append(replica)
         return sorted(found, key=lambda replica: replica.hash_hex)
 
     def live_sets(self, hashes: Iterable[str]) -> list[LiveSet]:
@@ -68,8 +70,8 @@ class PackedPartition:
         looked = ((self._look(replica.hash_hex), resolve(replica.names).data) for replica in replicas)
         return sum(parts.data_size() or 0 for parts, data in looked if data is not None and parts.live.data == data)
 
-    def open_replica(self, hash_hex: str) -> OpenReplica | None:
-        return consistently(partial(self._look, hash_hex), self._open_replica)
+    def open_replica(self, hash_hex: str, fragment: Fragment | None = None) -> OpenReplica | None:
+        return consistently(partial(self._look, hash_hex), partial(self._open_replica, fragment=fragment))
 
     def confirm(self, hashes: Iterable[str]) -> set[str]:
         intact = set()
@@ -145,12 +147,12 @@ class PackedPartition:
     def stored_size(self, hash_hex: str) -> int | None:
         return self._look(hash_hex).data_size()
 
-    def examine(self, hash_hex: str) -> StoredObject | Absent:
+    def examine(self, hash_hex: str, fragment: Fragment | None = None) -> StoredObject | Absent:
         look = partial(self._look, hash_hex)
         try:
-            return consistently(look, self._examined)
+            return consistently(look, partial(self._examined, fragment=fragment))
         except DamagedObject as error:
-            live = look().live
+            live = focused(look().live, fragment)
             base = live.data or live.tombstone
             if base is None:
                 return Absent()
@@ -186,8 +188,8 @@ class PackedPartition:
             self._listed = version, dict(grouped)
         return self._listed[1]
 
-    def _open_replica(self, parts: ObjectParts) -> OpenReplica | None:
-        opened = parts.open_replica()
+    def _open_replica(self, parts: ObjectParts, fragment: Fragment | None) -> OpenReplica | None:
+        opened = parts.open_replica(fragment)
         # The checksum of a record ties its path to its key, but a file may be in the wrong directory.
         if opened is not None and parts.files and self._drive.hash_of(opened.name) != parts.key.hex():
             opened.close()
@@ -195,10 +197,11 @@ class PackedPartition:
         return opened
 
     def _verified(self, parts: ObjectParts) -> ObjectParts | None:
-        opened = self._open_replica(parts)
-        if opened is None:
-            return None
-        opened.close()
+        for fragment in parts_to_verify(parts.live):
+            opened = self._open_replica(parts, fragment)
+            if opened is None:
+                return None
+            opened.close()
         return parts
 
     def _is_damaged(self, parts: ObjectParts) -> bool:
@@ -207,12 +210,15 @@ class PackedPartition:
             return False
         return True
 
-    def _examined(self, parts: ObjectParts) -> StoredObject | Absent:
+    def _examined(self, parts: ObjectParts, fragment: Fragment | None) -> StoredObject | Absent:
         hash_hex = parts.key.hex()
-        stored = parts.open(self._drive.address(self._partition, hash_hex))
+        for marker in parts.live.markers:
+            if fragment is None or marker.timestamp == fragment.timestamp:
+                parts.record(marker.name)
+        stored = parts.open(self._drive.address(self._partition, hash_hex), fragment)
         if isinstance(stored, Absent):
             # A damaged tombstone could not be sent to a replica that has missed it.
-            if (tombstone := parts.live.tombstone) is not None:
+            if fragment is None and (tombstone := parts.live.tombstone) is not None:
                 parts.record(tombstone.name)
             return Absent()
         hash_of_name = self._drive.hash_of(stored.address.name)

@@ -15,6 +15,7 @@ from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.records import BODY_BYTES_MAX
 from objstore.storage.resolve import data_name
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.fragments import Fragment
 
 
 class PackedWriter:
@@ -64,14 +65,16 @@ class PackedWriter:
         *,
         next_part_power: int | None = None,
         order: WriteOrder = WriteOrder.BY_DATE,
+        fragment: Fragment | None = None,
     ) -> None:
         if self._file is None:
             self._engine.store(
-                self._address, self._body, self.crc32c, timestamp, headers, next_part_power=next_part_power, order=order
-            )
+                self._address, self._body, self.crc32c, timestamp, headers,
+                next_part_power=next_part_power, order=order, fragment=fragment,
+            )  # fmt: skip
         else:
-            self._file.commit(timestamp, headers, next_part_power=next_part_power, order=order)
-            self._drive.settle_after(self._address, data_name(timestamp))
+            self._file.commit(timestamp, headers, next_part_power=next_part_power, order=order, fragment=fragment)
+            self._drive.settle_after(self._address, data_name(timestamp, fragment))
 
     def __enter__(self) -> Self:
         return self
