@@ -286,3 +286,13 @@ def test_a_stopped_cluster_is_shown_but_not_changed(tmp_path, words, code, said)
 def test_init_chooses_the_engine_of_each_policy(tmp_path, words, engines):
     assert objstore("init", tmp_path, "--dev", "--port", 0, "--part-power", 2, *words)[0] == 0
     assert [policy.engine for policy in load_cluster(tmp_path / "etc").policies] == engines
+
+
+def test_an_engine_without_a_directory_is_not_mistaken_for_one(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert objstore("engine", "packed") == (2, "", "objstore: expected DIR or --conf DIR\n")
+    assert objstore("init", "c")[0] == 0
+    code, _, error = objstore("engine", "Files", environ={"OBJSTORE_CLUSTER": "c"})
+    assert code == 1 and f"start it with: objstore up {tmp_path.resolve() / 'c'}" in error
+    os.rename("c", "files")
+    assert objstore("engine", "files")[0] == 0

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from objstore.admin import supervisor
@@ -53,6 +53,33 @@ def _directory(text: str) -> Path:
             f"{text}: expected a directory; this command must be run on a node of the cluster"
         )
     return Path(text)
+
+
+def add_directory_or_conf(parser: argparse.ArgumentParser, value: str, help_: str) -> None:
+    """Adds `DIR [VALUE]` and its alternative `--conf DIR [VALUE]`. The command calls settle_directory_or_conf()."""
+    add_optional_directory(parser)
+    parser.add_argument(value, metavar=value.upper(), nargs="?", help=help_)
+    parser.add_argument("--conf", metavar="DIR", type=Path, help="a directory with swift.conf, such as /etc/swift")
+
+
+def settle_directory_or_conf(
+    arguments: argparse.Namespace, environ: Mapping[str, str], value: str, choices: Collection[str]
+) -> None:
+    """Sets either `directory` or the resolved `conf`, and the value in lower case or None. Raises CommandError."""
+    first, given = arguments.directory, getattr(arguments, value)
+    if first is not None and given is None:
+        is_value = str(first).lower() in choices and not ClusterDirectory(first).exists
+        if is_value or arguments.conf is not None:
+            arguments.directory, given = None, str(first)
+    if arguments.conf is not None:
+        arguments.conf = arguments.conf.expanduser().resolve()
+    elif value_of(environ, "OBJSTORE_CLUSTER"):
+        directory_or_default(arguments, environ)
+    if (arguments.directory is None) == (arguments.conf is None):
+        raise CommandError("expected DIR or --conf DIR", code=USAGE)
+    if given is not None and given.lower() not in choices:
+        raise CommandError(f"{given!r}: expected one of the {value}s {', '.join(choices)}", code=USAGE)
+    setattr(arguments, value, given and given.lower())
 
 
 def add_cluster(parser: argparse.ArgumentParser) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 
 from objstore.admin import journal
 from objstore.admin.engines import ClusterEngines, EngineAdmin
-from objstore.cli.cluster.arguments import existing_directory
+from objstore.cli.cluster.arguments import add_directory_or_conf, existing_directory, settle_directory_or_conf
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.conversion_report import DriveReport
@@ -44,9 +44,7 @@ REPORT_EVERY_S = 5.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory")
-    parser.add_argument("engine", metavar="ENGINE", nargs="?", help=f"convert to {' or '.join(OFFERED_ENGINES)}")
-    parser.add_argument("--conf", metavar="DIR", type=Path, help="a directory with swift.conf, such as /etc/swift")
+    add_directory_or_conf(parser, "engine", f"convert to {' or '.join(OFFERED_ENGINES)}")
     parser.add_argument(
         "--policy", metavar="NAME", action="append", default=[], help="only this storage policy (may be repeated)"
     )
@@ -55,14 +53,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if arguments.conf is not None and arguments.engine is None and arguments.directory is not None:
-        arguments.directory, arguments.engine = None, str(arguments.directory)
-    if (arguments.directory is None) == (arguments.conf is None):
-        raise CommandError("expected DIR or --conf DIR", code=USAGE)
-    if arguments.engine not in (None, *OFFERED_ENGINES):
-        raise CommandError(
-            f"{arguments.engine!r}: expected one of the engines {', '.join(OFFERED_ENGINES)}", code=USAGE
-        )
+    settle_directory_or_conf(arguments, terminal.environ, "engine", OFFERED_ENGINES)
     try:
         return _run_on_cluster(arguments, terminal) if arguments.conf is None else _run_on_conf(arguments, terminal)
     except DomainError as error:
@@ -93,7 +84,7 @@ def _run_on_conf(arguments: argparse.Namespace, terminal: Terminal) -> int:
     # This import is deferred, because it loads the object server's settings and the engines.
     from objstore.node.manual_conversion import advance
 
-    etc = arguments.conf.expanduser().resolve()
+    etc = arguments.conf
     policies = _policies(etc, arguments)
     progress = _Progress(policies, terminal, is_quiet=arguments.json)
     if arguments.no_wait:

@@ -5,11 +5,10 @@ from __future__ import annotations
 import argparse
 import ipaddress
 import json
-from pathlib import Path
 
 from objstore.admin import journal
 from objstore.admin.traffic import NodeSettings, TrafficAdmin, TrafficStage
-from objstore.cli.cluster.arguments import existing_directory
+from objstore.cli.cluster.arguments import add_directory_or_conf, existing_directory, settle_directory_or_conf
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.traffic_settings import TrafficSettings, networks_text, write_settings
@@ -39,9 +38,7 @@ _MODES = [mode.value for mode in TrafficMode]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("directory", metavar="DIR", type=Path, nargs="?", help="the cluster's directory")
-    parser.add_argument("mode", metavar="MODE", nargs="?", help=f"the new mode: {', '.join(_MODES)}")
-    parser.add_argument("--conf", metavar="DIR", type=Path, help="a directory with swift.conf, such as /etc/swift")
+    add_directory_or_conf(parser, "mode", f"the new mode: {', '.join(_MODES)}")
     for flag, text in (
         ("--exempt", "admit these hosts or networks by address, without the key and without encryption"),
         ("--no-exempt", "end the exemption of these hosts or networks"),
@@ -52,12 +49,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if arguments.conf is not None and arguments.mode is None and arguments.directory is not None:
-        arguments.directory, arguments.mode = None, str(arguments.directory)
-    if (arguments.directory is None) == (arguments.conf is None):
-        raise CommandError("expected DIR or --conf DIR", code=USAGE)
-    if arguments.mode is not None and arguments.mode.lower() not in _MODES:
-        raise CommandError(f"{arguments.mode!r}: expected one of the modes {', '.join(_MODES)}", code=USAGE)
+    settle_directory_or_conf(arguments, terminal.environ, "mode", _MODES)
     try:
         found = _run_on_cluster(arguments, terminal) if arguments.conf is None else _run_on_conf(arguments)
     except (DomainError, RingFileError) as error:
@@ -99,7 +91,7 @@ def _run_on_cluster(arguments: argparse.Namespace, terminal: Terminal) -> NodeSe
 
 
 def _run_on_conf(arguments: argparse.Namespace) -> NodeSettings:
-    etc = arguments.conf.expanduser().resolve()
+    etc = arguments.conf
     cluster = load_cluster(etc)
     settings = TrafficSettings(cluster.traffic, cluster.unauthenticated_hosts)
     if _is_change(arguments):
@@ -114,7 +106,7 @@ def _is_change(arguments: argparse.Namespace) -> bool:
 
 def _target(arguments: argparse.Namespace, current: list[TrafficSettings]) -> TrafficSettings:
     """Returns the settings that the arguments request. `current` begins with those of this node."""
-    mode = TrafficMode(arguments.mode.lower()) if arguments.mode else current[0].mode
+    mode = TrafficMode(arguments.mode) if arguments.mode else current[0].mode
     known = [host for own in current for host in own.exempt]
     if unknown := tuple(host for host in arguments.no_exempt if host not in known):
         listed = networks_text(tuple(dict.fromkeys(known))) or "none"
