@@ -1219,7 +1219,7 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.object.handlers.ssync": {
         "OFFERS_AT_MOST": "OFFERS_MAX",
         "OFFERS_PER_LOOK": "OFFERS_PER_BATCH",
-        "wanted_of": "needed_parts",
+        "wanted_of": "objstore.object.handlers.ssync_offers:needed_parts",
     },
     "objstore.object.handlers.times": {"SpreadHandler": "RepairPushHandler", "how_new": "times_response"},
     "objstore.object.passes.audit.daemon": {
@@ -1520,7 +1520,10 @@ NAMES: dict[str, dict[str, str]] = {
     "objstore.storage.client_checksum": {"has_witness": "has_server_checksum"},
     "objstore.storage.engine": {"Body": "StoredBody", "ChangeMark": "objstore.storage.outbox.store:IntentMarker"},
     "objstore.storage.files.audit": {"Damaged": "AuditFailure"},
-    "objstore.storage.files.hashes": {"partition_stamp": "partition_change_token"},
+    "objstore.storage.files.hashes": {
+        "hash_parts": "objstore.storage.resolve:hash_parts",
+        "partition_stamp": "partition_change_token",
+    },
     "objstore.storage.files.metadata": {"REMEMBERED_BYTES": "CACHED_BLOB_BYTES_MAX"},
     "objstore.storage.files.partitions": {"PartitionPlaces": "PartitionDirectories"},
     "objstore.storage.files.reader": {"OtherName": "NameMismatch"},

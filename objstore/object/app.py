@@ -20,6 +20,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.handlers.backfill import BackfillHandler
 from objstore.object.handlers.batch import BatchHandler
 from objstore.object.handlers.collect import CollectHandler
+from objstore.object.handlers.commit import VersionCommits
 from objstore.object.handlers.delete import DeleteHandler
 from objstore.object.handlers.post import PostHandler
 from objstore.object.handlers.promise import PromiseHandler
@@ -57,6 +58,7 @@ from objstore.wire.consistency.backfill import TIME_BUDGET_S
 from objstore.wire.consistency.promise import PROMISE
 from objstore.wire.consistency.times import SPREAD, TIMES
 from objstore.wire.expiry_queue import ExpiryQueue
+from objstore.wire.fragments import ABORT, COMMIT, DISCARD
 from objstore.wire.probe import METHOD as PROBE
 from objstore.wire.write_batches import METHOD as WRITES
 
@@ -111,6 +113,7 @@ def build(
     replication = replace(context, threads=DeviceThreads(settings.threads_per_disk, devices.root))
     read = ReadHandler(context)
     late, aborted = LateWrites(context), AbortedWrites(context)
+    commits = VersionCommits(context)
     slots = ReplicationSlots(devices, GreenFs())
     held = HeldRows(context.updates, context.logger)
     app = BackendApp(
@@ -130,6 +133,7 @@ def build(
         own_handlers={
             COLLECT: CollectHandler(context),
             BATCH: BatchHandler(lambda request: app.respond(request)),
+            **dict.fromkeys((COMMIT, ABORT, DISCARD), commits),
             PROBE: DriveProbeHandler(devices, settings.fallocate_reserve),
             TIMES: TimesHandler(context),
             WRITES: write_channel_handler(RecordCommits(context, held).commit, context.logger),

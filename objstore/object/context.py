@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TypeVar
 
 from objstore.consistency.sync_state import SyncStateStore
@@ -13,7 +13,8 @@ from objstore.core.errors import BadRequest, UnknownPolicy
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key, header_name
 from objstore.core.names import BackendPath
-from objstore.core.policy import Policies
+from objstore.core.policy import FILE_ENGINE, UNPACKING_ENGINE, ErasureScheme, Policies
+from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.object.placement import Placement
 from objstore.object.settings import ObjectServerSettings
@@ -23,8 +24,10 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, Engine, Engines, StoredObject
+from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.expiry_queue import ExpiryQueue
+from objstore.wire.fragments import Fragment, Preference, fragment_of
 from objstore.wire.object_change import REPLICATED_HEADERS, is_replicated
 from objstore.wire.request import POLICY_INDEX
 
@@ -66,6 +69,38 @@ class ObjectContext:
         """Returns the engine of an object's policy."""
         return self.engines[address.policy_index]
 
+    @cached_property
+    def schemes(self) -> Mapping[int, ErasureScheme]:
+        """The scheme of each erasure-coded policy, by the policy's index."""
+        return {policy.index: policy.erasure for policy in self.policies if policy.erasure is not None}
+
+    def needs_archive_etag(self, policy_index: int) -> bool:
+        """Returns whether a policy's fragments are written in Swift's layout, in which each needs its own MD5."""
+        policy = self.policies.by_index(policy_index)
+        return policy is not None and policy.engine in (FILE_ENGINE, UNPACKING_ENGINE)
+
+    def fragment(
+        self, address: ObjectAddress, timestamp: Timestamp, headers: Mapping[str, str], *, is_committed: bool
+    ) -> Fragment:
+        """Returns the fragment that the metadata of a PUT describes. Raises BadRequest."""
+        fragment, scheme = (
+            fragment_of(timestamp, headers, is_committed=is_committed),
+            self.schemes[address.policy_index],
+        )
+        if fragment.index >= scheme.fragment_count:
+            raise BadRequest(
+                f"the fragment index is {fragment.index}, but policy {address.policy_index} has the scheme {scheme}; "
+                "compare swift.conf on all nodes"
+            )
+        return fragment
+
+    def fragment_state(self, address: ObjectAddress) -> dict[str, str]:
+        """Returns the headers with the drive's versions of an erasure-coded object, its sync state and primaries."""
+        sync_headers, live = self.threads.read_short(
+            address.device, self.read_vouched, address, self.engine(address).live
+        )
+        return versions_of(live).headers() | sync_headers | self.primaries(address)
+
     def sync_headers(self, address: ObjectAddress) -> dict[str, str]:
         """Returns the header that marks this replica as stale, or {} if it is in sync.
 
@@ -85,13 +120,25 @@ class ObjectContext:
         before, result = self.sync_headers(address), read(address)
         return before or self.sync_headers(address), result
 
-    def stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
+    def stat(
+        self, address: ObjectAddress, version: Timestamp | None = None
+    ) -> tuple[dict[str, str], StoredObject | Absent]:
         """Returns sync_headers() and the object with its body closed, in one call to the drive. Raises the errors of
-        Engine.open."""
-        return self.threads.read_short(address.device, self._stat, address)
+        Engine.open.
 
-    def _stat(self, address: ObjectAddress) -> tuple[dict[str, str], StoredObject | Absent]:
-        sync_headers, stored = self.read_vouched(address, self.engine(address).open)
+        version: Returns a fragment with this timestamp instead, whether or not it is committed.
+        """
+        if version is None:
+            return self.threads.read_short(address.device, self._stat, address, self.engine(address).open)
+        read = partial(self.engine(address).open, preferences=[Preference(version)])
+        sync_headers, stored = self.threads.read_short(address.device, self._stat, address, read)
+        is_other = not isinstance(stored, Absent) and stored.data_timestamp != version
+        return sync_headers, Absent(None, stored.versions) if is_other else stored
+
+    def _stat(
+        self, address: ObjectAddress, read: Callable[[ObjectAddress], StoredObject | Absent]
+    ) -> tuple[dict[str, str], StoredObject | Absent]:
+        sync_headers, stored = self.read_vouched(address, read)
         if not isinstance(stored, Absent):
             stored.close()
         return sync_headers, stored

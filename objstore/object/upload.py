@@ -25,6 +25,7 @@ from objstore.runtime.green import ThreadJob
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Engine, Writer
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.fragments import Fragment
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -198,7 +199,12 @@ class UploadReceiver:
             raise BodyTooLarge(self._length)
 
     def commit(
-        self, timestamp: Timestamp, headers: Mapping[str, str], next_part_power: int | None, order: WriteOrder
+        self,
+        timestamp: Timestamp,
+        headers: Mapping[str, str],
+        next_part_power: int | None,
+        order: WriteOrder,
+        fragment: Fragment | None = None,
     ) -> None:
         """Durably stores the received body as the object.
 
@@ -207,9 +213,13 @@ class UploadReceiver:
         device = self._address.device
         if self._writer is None:
             assert self._whole is not None, "nothing was copied"
-            self._threads.run_short(device, self._store, self._whole, timestamp, headers, next_part_power, order)
+            self._threads.run_short(
+                device, self._store, self._whole, timestamp, headers, next_part_power, order, fragment
+            )
             return
-        self._run_to_its_end(device, self._commit_writer, self._writer, timestamp, headers, next_part_power, order)
+        self._run_to_its_end(
+            device, self._commit_writer, self._writer, timestamp, headers, next_part_power, order, fragment
+        )
 
     def __enter__(self) -> Self:
         return self
@@ -260,10 +270,11 @@ class UploadReceiver:
         headers: Mapping[str, str],
         next_part_power: int | None,
         order: WriteOrder,
+        fragment: Fragment | None,
     ) -> None:
         self._engine.store(
             self._address, data, self._crc, timestamp, headers,
-            next_part_power=next_part_power, order=order,
+            next_part_power=next_part_power, order=order, fragment=fragment,
         )  # fmt: skip
 
     def _commit_writer(
@@ -273,8 +284,9 @@ class UploadReceiver:
         headers: Mapping[str, str],
         next_part_power: int | None,
         order: WriteOrder,
+        fragment: Fragment | None,
     ) -> None:
-        writer.commit(timestamp, headers, next_part_power=next_part_power, order=order)
+        writer.commit(timestamp, headers, next_part_power=next_part_power, order=order, fragment=fragment)
 
     def _run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         return self._threads.run(self._address.device, function, *args, **kwargs)

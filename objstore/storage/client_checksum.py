@@ -4,8 +4,8 @@ The metadata holds it as `crc64nvme=<base64>; type=FULL_OBJECT` (doc/decisions/0
 check next to the ETag and the server's CRC32C.
 
 The checksum does not always describe the stored file. For a manifest it covers the segments, and for an encrypted body
-it covers the plaintext. An empty object may be the marker of a completed upload, and then has the checksum of that
-upload.
+it covers the plaintext. A fragment is only a part of what it covers. An empty object may be the marker of a completed
+upload, and then has the checksum of that upload.
 """
 
 from __future__ import annotations
@@ -18,9 +18,15 @@ from objstore.core.http.headers import BODY_CHECKSUM
 from objstore.core.row_etag import split
 from objstore.runtime.checksum import CRCS
 from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG
+from objstore.wire.fragments import FRAGMENT_INDEX
 
 _HASHES = frozenset({"sha1", "sha256"})
-_INDIRECT_BODY_HEADERS = ("x-static-large-object", "x-object-manifest", "x-object-sysmeta-crypto-body-meta")
+_INDIRECT_BODY_HEADERS = (
+    "x-static-large-object",
+    "x-object-manifest",
+    "x-object-sysmeta-crypto-body-meta",
+    FRAGMENT_INDEX,
+)
 
 
 class ClientChecksum(NamedTuple):

@@ -26,7 +26,8 @@ from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet, ObjectFile, versions_of
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.fragments import CommitResult, Fragment, FragmentVersions
+from objstore.wire.fragments import OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
+from objstore.wire.header_values import count
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
@@ -86,6 +87,15 @@ class StoredObject:
         if live.fragments:
             self.fragment, self.versions = fragment_in(live, data), versions_of(live)
         return self
+
+    @property
+    def fragment_index(self) -> int | None:
+        return None if self.fragment is None else self.fragment.index
+
+    @property
+    def object_size(self) -> int:
+        """The size of the object, which differs from `size` if the body is a fragment archive."""
+        return self.size if self.fragment is None else count(self.headers, OBJECT_LENGTH)
 
     @property
     def etag(self) -> str:
@@ -418,7 +428,7 @@ class Engine(Protocol):
     ) -> CommitResult:
         """Durably commits the prepared fragments of a version, and then removes what they supersede.
 
-        No promise blocks a commit. Like the next three methods, it does not need the object's name.
+        No promise blocks a commit. Like the next four methods, it does not need the object's name.
 
         is_forced: Commits the version even if it has been aborted.
         """
@@ -428,6 +438,8 @@ class Engine(Protocol):
 
         The abort lasts until it is removed as an old temporary file (temporaries.py).
         """
+
+    def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool: ...
 
     def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         """Removes the fragments of a version, if any. Returns False, having done nothing, if it is committed."""

@@ -13,6 +13,7 @@ These requests are extensions. Each names a version with X-Timestamp:
     > COMMIT /device/partition/account/container/object      with update targets, as in a PUT
     > X-Object-Sysmeta-Objstore-Write: <identity>            only if the fragment belongs to this write
     > X-Backend-Objstore-Committed: yes                      another drive has committed it, so an ABORT does not count
+    > X-Backend-Objstore-Keep-Row: yes                       leave the rows to the updater, instead of update targets
     < 201 committed; 202 superseded by a newer commit or a tombstone; 404 no fragment; 409 aborted, or another write
 
     > ABORT …       refuse to prepare or commit the version from now on      < 204; 409 if it is committed
@@ -58,6 +59,7 @@ WRITE_ID = "x-object-sysmeta-objstore-write"
 NO_COMMIT = "x-backend-no-commit"
 PREPARE_ONLY = (title(NO_COMMIT), "True")
 FORCED = "x-backend-objstore-committed"
+KEEP_ROW = "x-backend-objstore-keep-row"
 PREFERENCES = "x-backend-fragment-preferences"
 FRAGMENTS = "x-backend-fragments"
 SSYNC_INDEX = "x-backend-ssync-frag-index"
@@ -248,15 +250,13 @@ def is_prepare_only(header: Header) -> bool:
 
 
 def commit_headers(
-    timestamp: Timestamp, identity: str | None = None, *, is_forced: bool = False
+    timestamp: Timestamp, identity: str | None = None, *, is_forced: bool = False, keeps_row: bool = False
 ) -> list[tuple[str, str]]:
     """Returns the headers of a COMMIT. ABORT and DISCARD need only the first."""
     found = [("X-Timestamp", timestamp.internal)]
     if identity:
         found.append((title(WRITE_ID), identity))
-    if is_forced:
-        found.append((title(FORCED), "yes"))
-    return found
+    return found + [(title(name), "yes") for name, is_set in ((FORCED, is_forced), (KEEP_ROW, keeps_row)) if is_set]
 
 
 def join_digest(digests: Mapping[int | None, str]) -> str:

@@ -134,6 +134,7 @@ class ObjectNode:
         outbox: Outbox | None = None,
         accepts_rows: bool = True,
         secrets: HashSecrets = SECRETS,
+        policies: Policies = POLICIES,
         **settings: str,
     ) -> None:
         self.root = root
@@ -145,7 +146,7 @@ class ObjectNode:
         pairs = {"devices": str(root), "mount_check": "no", "fallocate_reserve": "0", **settings}
         values, problems = ObjectServerSettings.from_pairs(pairs)
         assert not problems
-        cluster = Cluster(root, secrets, POLICIES, Limits())
+        cluster = Cluster(root, secrets, policies, Limits())
         self.app = build(values, cluster, clock=self.clock, engine=engine, outbox=outbox, delivery=self.delivery)
 
     def call(

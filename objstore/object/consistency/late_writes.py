@@ -16,7 +16,6 @@ from collections.abc import Mapping
 
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER, is_true
-from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.dispatch import Handler
@@ -26,12 +25,12 @@ from objstore.http.wsgi.response import Response, plain
 from objstore.object.consistency.write_notes import WriteNotes, key
 from objstore.object.context import ObjectContext
 from objstore.object.updates.container_updates import MoreHeaders, RowUpdate, container_replicas
+from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
 from objstore.wire import update_targets
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import timestamp_in
-from objstore.wire.container_update import ContainerUpdate, listing_values
+from objstore.wire.fragments import OBJECT_ETAG
 from objstore.wire.object_read import CHANGED
 from objstore.wire.update_targets import AGAIN, LISTED
 
@@ -102,14 +101,16 @@ class LateWrites:
         _, stored = self._context.stat(address)
         if stored.timestamp is None or stored.timestamp < request.timestamp():
             return update_targets.listed(())
-        reports = [RowUpdate(_row(path, address.policy_index, stored), container_replicas(request, path))]
+        reports = [RowUpdate(row_of(path, address.policy_index, stored), container_replicas(request, path))]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=True)
 
     def _key(self, request: Request) -> int:
         """Returns the key of a write's note. It includes the ETag, because two proxies may give different bodies the
         same timestamp."""
         _, address = self._context.locate(request)
-        etag = (request.header("etag") or "").strip('"') if request.method == "PUT" else ""
+        etag = (
+            (request.header(OBJECT_ETAG) or request.header("etag") or "").strip('"') if request.method == "PUT" else ""
+        )
         return key(address, request.timestamp(), request.method, etag)
 
 
@@ -124,17 +125,3 @@ def _is_deleted_later(request: Request, refusal: Response) -> bool:
     """Returns whether a DELETE has met a newer tombstone. It then counts as done, although nothing was written."""
     is_gone = request.method == "DELETE" and refusal.status == HTTPStatus.NOT_FOUND
     return is_gone and timestamp_in(refusal.headers, CHANGED) > request.timestamp()
-
-
-def _row(path: BackendPath, policy_index: int, stored: StoredObject | Absent) -> ContainerUpdate:
-    """Returns the row that the latest write has sent."""
-    if isinstance(stored, Absent):
-        assert stored.timestamp is not None
-        return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)
-    size, content_type, etag = listing_values(stored.size, stored.headers)
-    if stored.content_type_timestamp > stored.data_timestamp:
-        content_type = stored.headers.get(CONTENT_TYPE, "")
-    return ContainerUpdate(
-        "PUT", *path.of_object, policy_index, stored.data_timestamp,
-        size, content_type, etag, stored.content_type_timestamp, stored.timestamp,
-    )  # fmt: skip

@@ -57,6 +57,8 @@ class PostHandler:
         primaries = self._context.primaries(address)
         sync_headers, stored = self._context.stat(address)
         own = sync_headers | primaries
+        if stored.versions is not None:
+            own |= stored.versions.headers()
         if isinstance(stored, Absent):
             return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp) | own)
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
@@ -82,6 +84,8 @@ class PostHandler:
             )
         if WriteOrder.of(request.header) is not WriteOrder.BY_DATE:
             own[WRITTEN] = stored.data_timestamp.internal
+        if stored.versions is not None:
+            own |= self._context.fragment_state(address)
         return _accepted(stored, content_type, {**more, **own, **self._context.primaries(address)})
 
     def _write(
@@ -124,7 +128,7 @@ class PostHandler:
         queued: tuple[RowUpdate, ...] = ()
         if timestamp > stored.timestamp:
             queued = self._expiries.changed(
-                request, path, address, stored.data_timestamp, stored.size, delete_at_s, stored.delete_at_s
+                request, path, address, stored.data_timestamp, stored.object_size, delete_at_s, stored.delete_at_s
             )
         size, _, etag = listing_values(stored.size, stored.headers)
         row = ContainerUpdate(

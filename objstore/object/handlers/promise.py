@@ -70,6 +70,8 @@ class PromiseHandler:
             )
             own |= unresolved_headers(each for each in self._unresolved(address) if not each.is_held)
             own |= context.sync_headers(address)  # The drive may have turned out to lack records meanwhile.
+            if address.policy_index in context.schemes:
+                own |= context.fragment_state(address)
         return Response(HTTPStatus.NO_CONTENT, own)
 
     def _query(self, address: ObjectAddress) -> Response:

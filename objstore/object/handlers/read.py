@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import random
+from collections.abc import Callable
 from functools import partial
 
 from objstore.core.http import ranges
@@ -30,6 +31,7 @@ from objstore.object.response_body import (
 from objstore.peers.local.objects import object_headers
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, Absent, StoredObject
+from objstore.wire.fragments import preferences_in
 from objstore.wire.object_read import compared_etag, ignores_range, not_found_headers, opens_expired
 
 
@@ -51,9 +53,12 @@ class ReadHandler:
     def _read(self, request: Request, address: ObjectAddress) -> tuple[dict[str, str], Response]:
         """Opens the object and builds the response. All of it runs in a thread of the drive, so a small object costs
         one thread switch."""
-        sync_headers, stored = self._context.read_vouched(address, self._context.engine(address).open)
+        read: Callable[[ObjectAddress], StoredObject | Absent] = self._context.engine(address).open
+        if address.policy_index in self._context.schemes:
+            read = partial(self._context.engine(address).open, preferences=preferences_in(request.header))
+        sync_headers, stored = self._context.read_vouched(address, read)
         if isinstance(stored, Absent):
-            return sync_headers, plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp))
+            return sync_headers, not_found(stored)
         try:
             response = self._respond(request, stored)
         except BaseException:
@@ -65,7 +70,7 @@ class ReadHandler:
 
     def _respond(self, request: Request, stored: StoredObject) -> Response:
         if stored.is_expired(self._context.clock.now()) and not opens_expired(request.header):
-            return plain(HTTPStatus.NOT_FOUND, headers=not_found_headers(stored.timestamp))
+            return not_found(stored)
         headers = object_headers(stored)
         etag = compared_etag(request.header, stored.headers, stored.etag)
         modified_s = stored.timestamp.ceil_seconds
@@ -141,6 +146,12 @@ class ReadHandler:
         return CacheDroppingBody(body, stored, self._context.threads) if is_private else body
 
 
+def not_found(stored: StoredObject | Absent) -> Response:
+    """Returns the 404 for an object that is absent or has expired."""
+    headers = not_found_headers(stored.timestamp)
+    return plain(HTTPStatus.NOT_FOUND, headers=headers | stored.versions.headers() if stored.versions else headers)
+
+
 def _close_found(found: tuple[dict[str, str], Response]) -> None:
     """Close the object of a response that will not be sent."""
     body = found[1].body
@@ -156,7 +167,7 @@ def quarantine_object(context: ObjectContext, stored: StoredObject, problem: str
     """Quarantines a corrupt object if it is still there, and logs that."""
     address = stored.address
     where = context.threads.run_short(
-        address.device, context.engine(address).quarantine, address, stored.data_timestamp
+        address.device, context.engine(address).quarantine, address, stored.data_timestamp, stored.fragment_index
     )
     context.logger.error(
         "device=%s partition=%s name=%r: quarantined to %s: %s",

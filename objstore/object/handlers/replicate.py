@@ -56,7 +56,8 @@ class ReplicateHandler:
             suffixes = replicate_objects.suffixes_in(path.account)
             self._write(path.device, partial(engine.invalidate, path.device, policy_index, path.partition, suffixes))
             value = None
-        return Response(HTTPStatus.OK, headers, replicate_objects.encode(value))
+        body = replicate_objects.encode(value, is_erasure_coded=policy_index in self._context.schemes)
+        return Response(HTTPStatus.OK, headers, body)
 
     def _write(self, device: str, write: Callable[[], object]) -> None:
         """Raises DeviceUnavailable as soon as the drive is out of service, even if the write has started."""

@@ -28,14 +28,15 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, plain
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.ssync_offers import needed_fragments, needed_parts
 from objstore.object.handlers.ssync_records import RecordReceiver
 from objstore.object.handlers.ssync_requests import DetachableBody, LimitedBody, request_of
 from objstore.runtime.concurrency.stalls import unless_stalled
-from objstore.storage.address import is_partition
+from objstore.storage.address import ObjectAddress, is_partition
 from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import StoredPartition
-from objstore.storage.replicas import times_of
 from objstore.storage.resolve import NOTHING, LiveSet
+from objstore.wire.fragments import SSYNC_INDEX, parse_index
 from objstore.wire.replication import records, ssync
 from objstore.wire.replication.ssync import TAKES_NO_COMMIT, BadLine, Offer, Purpose, Subrequest, WantedParts, read_line
 
@@ -59,6 +60,7 @@ class _Session:
     policy_index: int
     purpose: Purpose
     has_records: bool = False
+    fragment_index: int | None = None
 
     def is_switch(self, line: str) -> bool:
         return self.has_records and line.startswith(records.PARTITION)
@@ -108,7 +110,10 @@ class SsyncHandler:
             return plain(HTTPStatus.SERVICE_UNAVAILABLE, "Too many concurrent SSYNC sessions")
         has_records = is_true(request.header(records.HEADER)) and not any(purpose)
         has_records = has_records and self.receiver is not None and self.receiver.accepts(path.device, policy_index)
-        session = _Session(path.device, path.partition, policy_index, purpose, has_records)
+        index = request.header(SSYNC_INDEX)
+        # Swift's senders write "None" for a session that has only tombstones.
+        fragment_index = None if index in (None, "", "None") else parse_index(SSYNC_INDEX, index)
+        session = _Session(path.device, path.partition, policy_index, purpose, has_records, fragment_index)
         headers = {"content-type": HTML, TAKES_NO_COMMIT: "True", **({records.HEADER: "yes"} if has_records else {})}
         return Response(HTTPStatus.OK, headers, self._stream(session, request.body))
 
@@ -206,6 +211,9 @@ class SsyncHandler:
             session, hashes = replace(session, partition=partition), [offer[:32] for offer in offers]
             if not (self._fits(session, min(hashes)) and self._fits(session, max(hashes))):
                 raise BadLine(f"an offer does not belong in partition {partition}")
+            if session.policy_index in self.context.schemes:
+                wanted.append(records.encode_wanted(self._needed_fragments(session, list(map(Offer.parse, offers)))[0]))
+                continue
             found = self.context.threads.read(session.device, self._partition(session).live_sets, hashes)
             wanted.append(records.encode_wanted(map(_needed_of, offers, found)))
         raise BadLine("too many offers in one session")
@@ -219,14 +227,24 @@ class SsyncHandler:
     def _compare_offers(self, session: _Session, offers: list[Offer]) -> list[WantedParts]:
         partition = self._partition(session)
         hashes = [offer.hash_hex for offer in offers]
-        found = self.context.threads.read(session.device, partition.live_sets, hashes)
-        wanted = [needed_parts(offer, live) for offer, live in zip(offers, found, strict=True)]
+        if session.policy_index in self.context.schemes:
+            wanted, aborted = self._needed_fragments(session, offers)
+        else:
+            found = self.context.threads.read(session.device, partition.live_sets, hashes)
+            wanted, aborted = [needed_parts(offer, live) for offer, live in zip(offers, found, strict=True)], set()
         if session.purpose.is_confirming:
-            stored = [hash_hex for hash_hex, want in zip(hashes, wanted, strict=True) if want is None]
+            stored = [each for each, want in zip(hashes, wanted, strict=True) if want is None and each not in aborted]
             intact = self.context.threads.run(session.device, partition.confirm, stored)
             damaged = [WantedParts(hash_hex, True, True) for hash_hex in stored if hash_hex not in intact]
             return [want for want in wanted if want is not None] + damaged
         return [want for want in wanted if want is not None]
+
+    def _needed_fragments(self, session: _Session, offers: list[Offer]) -> tuple[list[WantedParts | None], set[str]]:
+        partition = ObjectAddress(session.device, session.partition, session.policy_index, "", "")
+        engine = self.context.engine(partition)
+        return self.context.threads.run(
+            session.device, needed_fragments, engine, partition, offers, session.fragment_index
+        )
 
     def _updates(self, session: _Session, body: DetachableBody) -> None:
         _expect(body, ssync.UPDATES_START)
@@ -263,7 +281,14 @@ class SsyncHandler:
     def _store(self, session: _Session, sub: Subrequest, content: LimitedBody) -> str | None:
         """Executes one subrequest. Returns the error, or None if it was stored or was not needed."""
         try:
-            request = request_of(sub, session.device, session.partition, session.policy_index, content)
+            request = request_of(
+                sub,
+                session.device,
+                session.partition,
+                session.policy_index,
+                content,
+                is_erasure_coded=session.policy_index in self.context.schemes,
+            )
             _, address = self.context.locate_for_change(request)
             if not self._fits(session, address.hash_hex):
                 return f"{sub.path!r} does not belong in partition {session.partition}"
@@ -303,21 +328,6 @@ class SsyncHandler:
 
     def _fits(self, session: _Session, hash_hex: str) -> bool:
         return self.context.placement.fits(session.policy_index, session.partition, hash_hex)
-
-
-def needed_parts(offer: Offer, live: LiveSet) -> WantedParts | None:
-    """Returns the parts of an offer that a receiver with these files needs, or None if its files are at least as
-    new."""
-    here = times_of(live)
-    if here is None:
-        return WantedParts(offer.hash_hex, True, True)
-    if live.tombstone is not None and live.tombstone.timestamp >= offer.data:
-        return None  # The object was deleted after that data was written, so its metadata is not needed either.
-    lacks_data = here.data < offer.data
-    lacks_meta = (here.meta or here.data) < (offer.meta or offer.data) or (here.content_type or here.data) < (
-        offer.content_type or offer.data
-    )
-    return WantedParts(offer.hash_hex, lacks_data, lacks_meta) if lacks_data or lacks_meta else None
 
 
 def _needed_of(offer: str, live: LiveSet) -> WantedParts | None:

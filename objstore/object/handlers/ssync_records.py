@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
 
-from objstore.core.errors import BadRequest, Corrupt, DeviceUnavailable, DomainError
+from objstore.core.errors import BadRequest, Conflict, Corrupt, DeviceUnavailable, DomainError
 from objstore.core.names import backend_path, wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, InvalidTimestamp, Timestamp
 from objstore.object.consistency.aborted_writes import AbortedWrites
@@ -29,6 +29,7 @@ from objstore.storage.engine import (
     StoredObject,
 )
 from objstore.storage.packing import packing
+from objstore.wire.fragments import OBJECT_ETAG, Fragment, is_prepare_only
 from objstore.wire.replication.records import ReplicatedRecord, parse_frame
 
 IN_FLIGHT_S = 300.0
@@ -49,6 +50,7 @@ class _Change(NamedTuple):
     body: bytes
     crc: int
     typed_at: Timestamp
+    fragment: Fragment | None
 
     def age_s(self, now: Timestamp) -> float:
         return (now.ticks - self.timestamp.ticks) / TICKS_PER_SECOND
@@ -101,7 +103,8 @@ class RecordReceiver:
             if not isinstance(result, _Stored):
                 self.aborted.not_stored(change.address, change.timestamp)
             elif result.is_last:
-                self.late.remember(change.address, change.timestamp, change.method, change.headers.get(ETAG, ""), age_s)
+                etag = change.headers.get(OBJECT_ETAG) or change.headers.get(ETAG, "")
+                self.late.remember(change.address, change.timestamp, change.method, etag, age_s)
         return problems
 
     def _parse(self, device: str, policy_index: int, frame: bytes) -> list[_Change | str]:
@@ -125,15 +128,19 @@ class RecordReceiver:
         typed_at = Timestamp.parse(headers[CONTENT_TYPE_TIMESTAMP]) if CONTENT_TYPE_TIMESTAMP in headers else timestamp
         if not headers.get("x-delete-at", "0").isdecimal():
             raise BadRequest("Non-integer X-Delete-At")
-        etag = headers.get(ETAG, "")
+        etag, is_committed, fragment = headers.get(ETAG, ""), not is_prepare_only(headers.get), None
         headers = {name: value for name, value in headers.items() if _is_stored(name)}
         if method == "PUT":
-            if not ETAG_FORMAT.fullmatch(etag) or not headers.get(CONTENT_TYPE):
+            if policy_index in self.context.schemes:
+                fragment = self.context.fragment(address, timestamp, headers, is_committed=is_committed)
+            has_etag = ETAG_FORMAT.fullmatch(etag) or (fragment is not None and not etag)
+            if not has_etag or not headers.get(CONTENT_TYPE):
                 raise BadRequest("the ETag or the content type is missing")
             if crc32c(body) != crc:
                 raise BadRequest("the body does not match its CRC32C")
-            headers[ETAG] = etag.strip('"').lower()
-        return _Change(method, address, timestamp, headers, body, crc, typed_at)
+            if etag:
+                headers[ETAG] = etag.strip('"').lower()
+        return _Change(method, address, timestamp, headers, body, crc, typed_at, fragment)
 
     def _commit(self, device: str, policy_index: int, changes: list[_Change]) -> list[_Result]:
         engine = self.context.engines[policy_index]
@@ -162,9 +169,12 @@ def _current(batch: Batch, address: ObjectAddress) -> StoredObject | Absent:
 
 
 def _put(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Result:
-    if _is_superseded(change, stored):
+    if _is_superseded(change, stored) and not _adds_index(change, stored):
         return None
-    batch.store(change.address, change.body, change.crc, change.timestamp, change.headers)
+    try:
+        batch.store(change.address, change.body, change.crc, change.timestamp, change.headers, fragment=change.fragment)
+    except Conflict:
+        return None  # The version has been aborted.
     return _Stored(isinstance(stored, Absent) or stored.timestamp <= change.timestamp)
 
 
@@ -190,6 +200,13 @@ def _post(batch: Batch, change: _Change, stored: StoredObject | Absent) -> _Resu
     else:
         batch.post(change.address, change.timestamp, headers, None)
     return _Stored(True)
+
+
+def _adds_index(change: _Change, stored: StoredObject | Absent) -> bool:
+    """Returns whether a record has a fragment of the committed version that the drive lacks."""
+    if change.fragment is None or stored.versions is None or stored.versions.committed != change.timestamp:
+        return False
+    return change.fragment.index not in stored.versions.indexes(change.timestamp)
 
 
 def _is_superseded(change: _Change, stored: StoredObject | Absent) -> bool:

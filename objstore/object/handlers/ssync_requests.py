@@ -1,7 +1,8 @@
 """Converts the subrequests of an SSYNC session (wire/replication/ssync.py) into requests for the ordinary handlers.
 
 Subrequests come from a peer, and may be wrong or malicious. They can never make this server call another one. A PUT
-must carry the ETag of its body, and the body is verified before the object is committed.
+must carry the ETag of its body, and the body is verified before the object is committed. Only a fragment may lack the
+ETag, which a sender does not know in advance if it rebuilds the fragment.
 """
 
 from __future__ import annotations
@@ -113,16 +114,25 @@ def is_metadata(name: str) -> bool:
     return name not in _NOT_METADATA and not name.startswith(_CONTROL_PREFIXES)
 
 
-def request_of(sub: Subrequest, device: str, partition: str, policy_index: int, body: LimitedBody) -> Request:
+def request_of(
+    sub: Subrequest,
+    device: str,
+    partition: str,
+    policy_index: int,
+    body: LimitedBody,
+    *,
+    is_erasure_coded: bool = False,
+) -> Request:
     """Returns the request for an ordinary handler. Raises BadRequest."""
-    if sub.method == "PUT" and not ETAG_FORMAT.fullmatch(sub.headers.get("etag", "")):
+    is_rebuilt = is_erasure_coded and "etag" not in sub.headers
+    if sub.method == "PUT" and not is_rebuilt and not ETAG_FORMAT.fullmatch(sub.headers.get("etag", "")):
         raise BadRequest("the ETag of the body is missing")
     metadata = list(filter(is_metadata, sub.headers))
     if any(" " in name for name in metadata):
         raise BadRequest("a header name contains a space")
     environ: dict[str, object] = {
         environ_key(name): sub.headers[name]
-        for name in (*metadata, "x-timestamp", "content-type", "content-type-timestamp", "etag")
+        for name in (*metadata, "x-timestamp", "content-type", "content-type-timestamp", "etag", NO_COMMIT)
         if name in sub.headers
     }
     environ |= {

@@ -23,6 +23,7 @@ from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSende
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import ObjectAddress
 from objstore.storage.replicas import ObjectReplica, times_of
+from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line
 from objstore.wire.object_read import CHANGED, WRITTEN
 
@@ -60,6 +61,8 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
         address.device, context.read_vouched, address, context.engine(address).live
     )
     headers = sync_headers | primaries
+    if live.fragments:
+        headers |= versions_of(live).headers()
     if live.timestamp is not None:
         headers[CHANGED] = live.timestamp.internal
     if live.data is None:

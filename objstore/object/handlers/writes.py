@@ -3,27 +3,48 @@
 A record is stored only in the ordinary case, in which it is later than every stored change of its name and needs no
 update of the expiry queue. The server declines every other record, and also one that fails before it is written. The
 caller then sends the HTTP request, so conflicts, late writes and errors have one implementation (put.py, delete.py).
+
+On an erasure-coded policy, one record prepares a fragment, and a later one commits it. Only the second has a row.
 """
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from objstore.core.errors import DomainError
+from objstore.core.names import BackendPath
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.context import ObjectContext
 from objstore.object.updates.held_rows import HeldRow, HeldRows
+from objstore.object.updates.stored_row import row_of
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, StoredObject
 from objstore.wire.consistency.times import STALE_HEADERS
+from objstore.wire.container_update import ContainerUpdate
+from objstore.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_only
 from objstore.wire.object_change import cleans_queue, if_delete_at
 from objstore.wire.object_lock import is_unchecked
 from objstore.wire.write_batches import DECLINED
-from objstore.wire.write_records import ObjectRecord
+from objstore.wire.write_records import CommitRecord, ObjectRecord
 
-_Write = tuple[ReceivedRecord, ObjectRecord, ObjectAddress]
+_Write = tuple[ReceivedRecord, ObjectRecord | CommitRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
+_COMMIT_STATUS = {result: result.value for result in (CommitResult.COMMITTED, CommitResult.SUPERSEDED)}
+
+
+class _CommittedRow(NamedTuple):
+    """The row of a commit, which is read from the drive only if the caller fails to deliver it."""
+
+    context: ObjectContext
+    path: BackendPath
+    address: ObjectAddress
+
+    def row(self, policy_index: int, size: int) -> ContainerUpdate | None:
+        _, stored = self.context.stat(self.address)
+        return None if stored.timestamp is None else row_of(self.path, policy_index, stored)
 
 
 class RecordCommits:
@@ -60,21 +81,36 @@ class RecordCommits:
         for record, parsed, address in writes:
             if record.status != DECLINED:
                 record.headers = {**record.headers, **context.primaries(address)}
-                rows.append(HeldRow(record, parsed, len(record.body)))
+                if isinstance(parsed, CommitRecord):
+                    rows.append(HeldRow(record, _CommittedRow(context, parsed.path, address), 0))
+                elif NO_COMMIT not in parsed.headers:
+                    rows.append(HeldRow(record, parsed, len(record.body)))
         self._held.hold(change, device, policy_index, rows)
 
     def _parse(self, device: str, policy_index: int, record: ReceivedRecord) -> _Write | None:
         """Returns None for a record that is malformed, or whose body was damaged in transit."""
+        is_erasure_coded = policy_index in self._context.schemes
         try:
-            parsed = ObjectRecord.parse(device, record.fields)
+            kind = (
+                CommitRecord if is_erasure_coded and len(record.fields) == len(CommitRecord._fields) else ObjectRecord
+            )
+            parsed = kind.parse(device, record.fields)
         except _MALFORMED:
             return None
-        partition, headers = parsed.path.partition, parsed.headers
+        partition = parsed.path.partition
         if not (partition.isascii() and partition.isdigit()):
             return None
-        if parsed.crc is None:
+        if isinstance(parsed, CommitRecord):
+            record.method = COMMIT
+        elif NO_COMMIT in parsed.headers and not (
+            is_erasure_coded and parsed.crc is not None and is_prepare_only(parsed.headers.get)
+        ):
+            return None
+        elif parsed.crc is None:
             record.method = "DELETE"
-        elif parsed.crc != crc32c(record.body) or not (headers.get(CONTENT_TYPE) and headers.get(ETAG)):
+        elif parsed.crc != crc32c(record.body) or not parsed.headers.get(CONTENT_TYPE):
+            return None
+        elif not parsed.headers.get(ETAG) and (not is_erasure_coded or self._context.needs_archive_etag(policy_index)):
             return None
         return record, parsed, self._context.address(parsed.path, policy_index)
 
@@ -86,7 +122,10 @@ class RecordCommits:
         with context.engines[policy_index].batch(device, policy_index) as batch:
             for record, parsed, address in writes:
                 try:
-                    record.status = self._write(batch, address, parsed, record.body)
+                    if isinstance(parsed, CommitRecord):
+                        record.status = _COMMIT_STATUS.get(batch.commit_version(address, parsed.timestamp), DECLINED)
+                    else:
+                        record.status = self._write(batch, address, parsed, record.body)
                 except DomainError:
                     continue
                 if state is not None and address.partition not in state.partitions:
@@ -96,11 +135,17 @@ class RecordCommits:
         stored, headers = batch.stat(address), parsed.headers
         if stored.timestamp is not None and stored.timestamp >= parsed.timestamp:
             return DECLINED
+        if stored.versions is not None and stored.versions.latest >= parsed.timestamp:
+            return DECLINED
         if not _agrees_with_expiry(stored, headers):
             return DECLINED
         if parsed.crc is not None:
-            kept = self._context.record_headers_to_store(headers)
-            batch.store(address, body, parsed.crc, parsed.timestamp, kept, order=parsed.order)
+            kept, fragment = self._context.record_headers_to_store(headers), None
+            if address.policy_index in self._context.schemes:
+                fragment = self._context.fragment(
+                    address, parsed.timestamp, kept, is_committed=NO_COMMIT not in headers
+                )
+            batch.store(address, body, parsed.crc, parsed.timestamp, kept, order=parsed.order, fragment=fragment)
             return HTTPStatus.CREATED
         if not isinstance(stored, Absent) and is_unchecked(headers.get, stored.headers):
             return DECLINED

@@ -7,23 +7,28 @@ the caller fails instead, its channel closes or the confirmation is overdue, and
 from __future__ import annotations
 
 import logging
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from objstore.core.errors import DomainError
 from objstore.http.wsgi.write_channel import ReceivedRecord
 from objstore.object.updates.container_updates import ContainerUpdates
 from objstore.object.updates.intent_markers import OpenChange
 from objstore.runtime import green
-from objstore.wire.write_records import ObjectRecord
+from objstore.wire.container_update import ContainerUpdate
 
 HOLD_S = 5.0
 """The time within which the caller must confirm a row."""
 CHECK_S = 0.5
 
 
+class RowSource(Protocol):
+    def row(self, policy_index: int, size: int) -> ContainerUpdate | None:
+        """Returns the row of a write whose body has this size, or None if it has none any more."""
+
+
 class HeldRow(NamedTuple):
     record: ReceivedRecord
-    parsed: ObjectRecord
+    parsed: RowSource
     size: int
 
 
@@ -75,7 +80,8 @@ class HeldRows:
         has_failed = True
         try:
             for row in batch.rows:
-                self._updates.keep(batch.device, batch.policy_index, row.parsed.row(batch.policy_index, row.size))
+                if (update := row.parsed.row(batch.policy_index, row.size)) is not None:
+                    self._updates.keep(batch.device, batch.policy_index, update)
             has_failed = False
         except (DomainError, OSError) as error:
             self._logger.warning("device=%s: unconfirmed rows are left to the intent marker: %s", batch.device, error)

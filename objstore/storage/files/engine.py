@@ -211,6 +211,9 @@ class DiskEngine:
         with disk_errors(address.device):
             return self.fragments(address).abort(timestamp)
 
+    def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        return os.access(self._layout(address.device, address.policy_index).abort(address, timestamp), os.F_OK)
+
     def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         with disk_errors(address.device):
             self.fragments(address).remove(lambda live: discarded_names(live, timestamp))

@@ -152,6 +152,9 @@ class MemoryEngine:
             drive.aborted.add((*_promise_key(address), timestamp))
             return True
 
+    def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        return (*_promise_key(address), timestamp) in self.drive(address.device).aborted
+
     def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         drive = self.drive(address.device)
         with drive.lock:

@@ -194,6 +194,9 @@ class PackedEngine:
     def abort_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         return self._files.abort_version(address, timestamp)
 
+    def is_aborted(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
+        return self._files.is_aborted(address, timestamp)
+
     def discard_version(self, address: ObjectAddress, timestamp: Timestamp) -> bool:
         with disk_errors(address.device):
             self.drive(address.device, address.policy_index).remove(

@@ -1,0 +1,211 @@
+"""The parts of a PUT that replicas and fragments share: its parameters, and the reception of its body.
+
+The server computes the body's MD5, unless the sender is an objstore proxy that offers to supply the ETag
+(wire/object_put.py). The server then computes only the CRC32C, which must equal the one in the footers.
+
+A fragment archive with a CRC32C needs no ETag. The server computes one only for Swift's layout, because Swift needs it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from objstore.core.errors import BadRequest
+from objstore.core.http.conditional import entity_tags
+from objstore.core.names import BackendPath
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.object.context import ObjectContext
+from objstore.object.handlers.expiry import parse_delete_at
+from objstore.object.handlers.promise import retry_while_promised
+from objstore.object.upload import UploadReceiver
+from objstore.runtime.checksum import parse_crc
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.fragments import OBJECT_ETAG, Fragment
+from objstore.wire.object_change import is_replicated, next_part_power
+from objstore.wire.object_put import (
+    CRC_FOOTER,
+    TIMESTAMP_FOOTER,
+    FooterChecksumMismatch,
+    FramedBody,
+    UploadCapabilities,
+    framing_of,
+    object_length,
+)
+
+_CRC_FOOTER, _DATE_FOOTER = CRC_FOOTER.lower(), TIMESTAMP_FOOTER.lower()
+_STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-sysmeta-")
+
+
+class PutParameters(NamedTuple):
+    """The validated parameters of a PUT, known before the body is read."""
+
+    path: BackendPath
+    address: ObjectAddress
+    timestamp: Timestamp
+    content_type: str
+    length: int | None
+    delete_at_s: int | None
+
+
+class ReceivedBody(NamedTuple):
+    """A body that has been verified.
+
+    timestamp: That of the request, or a later one from its footers.
+    headers: The headers to store.
+    """
+
+    timestamp: Timestamp
+    headers: dict[str, str]
+    footers: dict[str, str]
+
+
+def parse_put(context: ObjectContext, request: Request) -> PutParameters | None:
+    """Parses the request. Returns None if it has neither Content-Length nor chunked encoding. Raises BadRequest."""
+    path, address = context.locate_for_change(request)
+    timestamp = request.timestamp()
+    content_type = request.header("content-type")
+    if not content_type:
+        raise BadRequest("No content type")
+    delete_at_s = parse_delete_at(request, timestamp)
+    length = request.content_length
+    if length is None and not request.is_chunked:
+        return None
+    if length is None:
+        length = object_length(request.header)
+    return PutParameters(path, address, timestamp, content_type, length, delete_at_s)
+
+
+def is_unwanted(context: ObjectContext, request: Request, stored: StoredObject) -> bool:
+    """Returns whether If-None-Match forbids replacing this object. An expired object may be replaced."""
+    value = request.header("if-none-match")
+    if value is None or stored.is_expired(context.clock.now()):
+        return False
+    tags = entity_tags(value, weakly=True)
+    return "*" in tags or stored.headers.get(OBJECT_ETAG, stored.etag) in tags
+
+
+class PutBody:
+    """Receives and stores the body of one PUT, with its footers if it has any. The caller must enter `intake`."""
+
+    def __init__(
+        self, context: ObjectContext, request: Request, upload: PutParameters, interim_headers: Mapping[str, str]
+    ) -> None:
+        """Prepares the reception. `interim_headers` are sent with the 100 Continue. Raises InsufficientStorage."""
+        address, engine = upload.address, context.engine(upload.address)
+        if upload.length is None or upload.length >= context.settings.network_chunk_size:
+            # A shorter body is received first, and refused when it is stored if there is no space.
+            context.threads.read_short(address.device, engine.check_free_space, address.device, upload.length or 0)
+        self._context = context
+        self._request = request
+        self._upload = upload
+        self._interim_headers = interim_headers
+        self._is_fragment = address.policy_index in context.schemes
+        self._framing = framing = framing_of(request.header)
+        self._source: FramedBody | None = None
+        self._stated_crc = None if framing else self._crc_in_head()
+        self.has_second_phase = framing is not None and framing.has_commit
+        counts_md5 = self._stated_crc is None and not (framing and framing.has_crc)
+        if self._is_fragment and not request.header(ETAG):
+            counts_md5 = counts_md5 or context.needs_archive_etag(address.policy_index)
+        self.intake = UploadReceiver(
+            engine,
+            context.threads,
+            context.clock,
+            address,
+            upload.length,
+            block_bytes=context.settings.network_chunk_size,
+            timeout_s=context.settings.max_upload_time,
+            counts_md5=counts_md5,
+        )
+
+    def receive(self) -> ReceivedBody | Response:
+        """Receives and verifies the body, up to the end of the first phase.
+
+        Raises ClientDisconnected, ClientTooSlow, BadRequest or InsufficientStorage.
+        """
+        framing = self._framing
+        if framing is None:
+            self.intake.copy(self._request.body)
+            return self._check({})
+        is_ours = framing.has_crc
+        offers = UploadCapabilities(
+            commit=framing.has_commit, footers=True, crc=is_ours, targets=is_ours, dates=is_ours
+        )
+        early = [*self._interim_headers.items()] if is_ours else []
+        self._request.body.continue_with([*offers.headers(), *early])
+        source = self._source = FramedBody(self._request.body, framing)
+        self.intake.copy(source)
+        try:
+            footers = source.footers()
+        except FooterChecksumMismatch:
+            return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The footers do not match their Content-MD5")
+        source.finish()
+        return self._check(footers)
+
+    def await_second_phase(self, headers: Mapping[str, str]) -> None:
+        """Sends the second 100 Continue, and waits for the commit. Only an objstore proxy gets the headers.
+
+        Raises ClientDisconnected, ClientTooSlow or BadRequest.
+        """
+        assert self._source is not None and self._framing is not None, "the first phase has ended"
+        self._source.await_commit(headers.items() if self._framing.has_crc else ())
+        self._source.finish()
+
+    def store(self, received: ReceivedBody, fragment: Fragment | None = None) -> None:
+        """Makes the body durable.
+
+        Raises Promised if the body is short enough for the proxy to resend with a later timestamp. A longer body waits
+        until the promise is resolved.
+        """
+        header, (timestamp, headers, footers) = self._request.header, received
+        part_power = next_part_power(header)
+        if self._framing is None:
+            self.intake.commit(timestamp, headers, part_power, WriteOrder.of(header), fragment)
+        else:
+            order = WriteOrder.of(footers.get)
+            retry_while_promised(
+                lambda: self.intake.commit(timestamp, headers, part_power, order, fragment), lambda _: True
+            )
+
+    def _crc_in_head(self) -> int | None:
+        """Returns the CRC32C of a replicated object or of a fragment, or None if the request has none.
+
+        The CRC32C replaces the MD5 check, which would take longer than all other work. The ETag was computed when the
+        object was first written.
+        """
+        header = self._request.header
+        text = header(CRC_HEADER)
+        if text and is_replicated(header):
+            return parse_crc(text)
+        return parse_crc(header(_CRC_FOOTER)) if self._is_fragment else None
+
+    def _check(self, footers: dict[str, str]) -> ReceivedBody | Response:
+        computed = self.intake.md5
+        stated = (footers.get(ETAG) or self._request.header(ETAG) or "").strip('"').lower()
+        crc = parse_crc(footers.get(_CRC_FOOTER)) if self._stated_crc is None else self._stated_crc
+        if computed is not None and stated and stated != computed:
+            return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not match the ETag of the request")
+        if (computed is None or crc is not None or _CRC_FOOTER in footers) and crc != self.intake.crc32c:
+            return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The body does not match the CRC32C of the request")
+        etag, timestamp = computed or stated, self._upload.timestamp
+        if not etag and not self._is_fragment:
+            return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The request has a CRC32C, but no ETag")
+        if _DATE_FOOTER in footers:
+            timestamp = max(timestamp, Timestamp.parse(footers[_DATE_FOOTER]))
+        return ReceivedBody(timestamp, self._stored_headers(etag, footers), footers)
+
+    def _stored_headers(self, etag: str, footers: dict[str, str]) -> dict[str, str]:
+        headers = {CONTENT_TYPE: self._upload.content_type}
+        if etag:
+            headers[ETAG] = etag
+        headers |= self._context.headers_to_store(self._request, with_sysmeta=True)
+        for name, value in footers.items():
+            if name.startswith(_STORED_PREFIXES) or name in self._context.settings.allowed_headers:
+                headers[name] = value
+        return headers

@@ -1,0 +1,123 @@
+"""The PUT of a fragment, on an erasure-coded policy (wire/fragments.py).
+
+The fragment is prepared first, and committed when the second phase arrives (commit.py). A PUT with one phase stores it
+in its final state. Rows are sent only for a committed version. See doc/formats/fragments.md.
+"""
+
+from __future__ import annotations
+
+from objstore.core.errors import Conflict
+from objstore.core.http.headers import LATER, is_true
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.errors import refused
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, plain
+from objstore.object.context import ObjectContext
+from objstore.object.handlers.commit import VersionCommits
+from objstore.object.handlers.put_body import PutBody, PutParameters, ReceivedBody, is_unwanted
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import ETAG, Absent, StoredObject
+from objstore.wire.fragments import (
+    FRAGMENT_INDEX,
+    OBJECT_ETAG,
+    WRITE_ID,
+    Fragment,
+    FragmentVersions,
+    is_prepare_only,
+    parse_index,
+    write_identity,
+)
+from objstore.wire.object_change import is_replicated
+from objstore.wire.update_targets import AGAIN
+
+
+class FragmentPut:
+    def __init__(self, context: ObjectContext) -> None:
+        self._context = context
+        self._commits = VersionCommits(context)
+
+    def __call__(self, request: Request, upload: PutParameters) -> Response:
+        context, address = self._context, upload.address
+        sync_headers, stored = context.stat(address)
+        versions = stored.versions or FragmentVersions()
+        refusal = self._check_existing(request, upload, stored, versions)
+        if refusal is not None:
+            return refusal
+        later = {LATER: versions.latest.internal} if versions.latest > upload.timestamp else {}
+        body = PutBody(context, request, upload, later | versions.headers())
+        is_committed = not body.has_second_phase and not is_prepare_only(request.header)
+        with context.change(request, address.device) as change:
+            with body.intake:
+                received = body.receive()
+                if isinstance(received, Response):
+                    return received
+                fragment = context.fragment(address, received.timestamp, received.headers, is_committed=is_committed)
+                if is_committed:
+                    change.begin()
+                self._store(request, address, body, received, fragment, versions)
+            headers = {ETAG: f'"{received.headers.get(ETAG, "")}"', **later}
+            if is_committed:
+                if not is_replicated(request.header):
+                    old_s = None if isinstance(stored, Absent) else stored.delete_at_s
+                    headers |= self._commits.report(request, upload.path, address, old_s, received.footers)
+            elif body.has_second_phase and not is_prepare_only(request.header):
+                body.await_second_phase(sync_headers | context.fragment_state(address))
+                response = self._commits.commit(request, upload.path, address, received.timestamp, received.footers)
+                response.headers |= headers | sync_headers
+                return response
+        return plain(HTTPStatus.CREATED, headers=headers | sync_headers | context.fragment_state(address))
+
+    def _check_existing(
+        self, request: Request, upload: PutParameters, stored: StoredObject | Absent, versions: FragmentVersions
+    ) -> Response | None:
+        """Returns the response if the body is not needed. Raises Conflict if the committed version is newer."""
+        address, timestamp = upload.address, upload.timestamp
+        if isinstance(stored, Absent):
+            if stored.timestamp is not None and stored.timestamp >= timestamp:
+                raise Conflict(address.name, max(stored.timestamp, versions.latest))
+            return None
+        if is_unwanted(self._context, request, stored):
+            return plain(HTTPStatus.PRECONDITION_FAILED, "The object exists")
+        if stored.data_timestamp < timestamp:
+            return None
+        conflict = Conflict(address.name, versions.fragments[0].timestamp if versions.fragments else stored.timestamp)
+        if stored.data_timestamp > timestamp:
+            raise conflict
+        if is_replicated(request.header):
+            if parse_index(FRAGMENT_INDEX, request.header(FRAGMENT_INDEX)) in versions.indexes(timestamp):
+                raise conflict
+            return None
+        identity = request.header(WRITE_ID) or request.header(OBJECT_ETAG)
+        is_again = is_true(request.header(AGAIN))
+        if is_prepare_only(request.header) and identity == write_identity(stored.headers) and not is_again:
+            return None  # A repair has overtaken this request.
+        return refused(conflict, self._commits.report(request, upload.path, address, None, is_again=True))
+
+    def _store(
+        self,
+        request: Request,
+        address: ObjectAddress,
+        body: PutBody,
+        received: ReceivedBody,
+        fragment: Fragment,
+        versions: FragmentVersions,
+    ) -> None:
+        """Stores the fragment, unless it is already there. Raises Conflict if another write has its timestamp."""
+        identity = write_identity(received.headers)
+        if versions.indexes(fragment.timestamp) and not is_replicated(request.header):
+            if self._identity(address, fragment.timestamp) not in (None, identity):
+                raise Conflict(address.name, versions.latest)
+        try:
+            body.store(received, fragment)
+        except Conflict:
+            if fragment.is_committed or self._identity(address, fragment.timestamp, fragment.index) != identity:
+                raise
+
+    def _identity(self, address: ObjectAddress, timestamp: Timestamp, index: int | None = None) -> str | None:
+        """Returns the identity of the write whose fragment is stored with this timestamp, or None without one."""
+        _, stored = self._context.stat(address, timestamp)
+        if isinstance(stored, Absent) or stored.versions is None:
+            return None
+        is_held = index is None or index in stored.versions.indexes(timestamp)
+        return write_identity(stored.headers) if is_held else None

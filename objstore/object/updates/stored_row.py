@@ -1,0 +1,24 @@
+"""The container row that describes what a drive has stored, for a caller that no longer has the write's request."""
+
+from __future__ import annotations
+
+from objstore.core.names import BackendPath
+from objstore.storage.engine import CONTENT_TYPE, Absent, StoredObject
+from objstore.wire.container_update import ContainerUpdate, listing_values
+from objstore.wire.header_values import Header
+
+
+def row_of(
+    path: BackendPath, policy_index: int, stored: StoredObject | Absent, sent: Header = lambda name: None
+) -> ContainerUpdate:
+    """Returns the row of an object or a tombstone. `sent` returns the headers of the object's PUT, if known."""
+    if isinstance(stored, Absent):
+        assert stored.timestamp is not None, "there is a tombstone"
+        return ContainerUpdate("DELETE", *path.of_object, policy_index, stored.timestamp)
+    size, content_type, etag = listing_values(stored.size, stored.headers, sent)
+    row = ContainerUpdate("PUT", *path.of_object, policy_index, stored.data_timestamp, size, content_type, etag)
+    if stored.content_type_timestamp > stored.data_timestamp:
+        row = row._replace(content_type=stored.headers.get(CONTENT_TYPE, ""))
+    if stored.timestamp > stored.data_timestamp:
+        row = row._replace(content_type_timestamp=stored.content_type_timestamp, meta_timestamp=stored.timestamp)
+    return row

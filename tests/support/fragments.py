@@ -1,0 +1,71 @@
+"""Fragments for the tests of engines and of the object server. Their bodies are not real archives."""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+
+from objstore.core.policy import ERASURE_CODING, FILE_ENGINE, ErasureScheme, Policies, Policy
+from objstore.core.timestamp import Timestamp
+from objstore.runtime.checksum import crc32c
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.green_fs import GreenFs
+from objstore.storage.address import ObjectAddress
+from objstore.storage.engine import Absent, Batch, Engine
+from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.fragments import Wanted
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.fragments import Fragment, fragment_headers
+from tests.support.clock import SimClock
+from tests.support.object_server import SECRETS, ObjectNode
+
+POLICY_INDEX = 1
+SCHEME = ErasureScheme(2, 2)
+
+
+def fragment_metadata(index: int, content: bytes = b"the object") -> dict[str, str]:
+    """Returns the headers of a fragment of an object with this content."""
+    etag = hashlib.md5(content).hexdigest()
+    return {"content-type": "text/plain", **fragment_headers(index, etag, len(content), "isa_l_rs_cauchy 2+2", 1 << 20)}
+
+
+def store_fragment(
+    engine: Engine | Batch,
+    address: ObjectAddress,
+    fragment: Fragment,
+    body: bytes = b"archive",
+    *,
+    order: WriteOrder = WriteOrder.BY_DATE,
+    **more: str,
+) -> None:
+    headers = fragment_metadata(fragment.index) | more
+    engine.store(address, body, crc32c(body), fragment.timestamp, headers, order=order, fragment=fragment)
+
+
+def prepared(timestamp: Timestamp, index: int = 0) -> Fragment:
+    return Fragment(timestamp, index, False)
+
+
+def archive_of(engine: Engine, address: ObjectAddress, wanted: Wanted = None) -> bytes | None:
+    stored = engine.open(address, wanted)
+    if isinstance(stored, Absent):
+        return None
+    with stored:
+        return stored.body.pread(stored.size, 0)
+
+
+class ErasureNode(ObjectNode):
+    engine: Engine
+
+
+def erasure_node(root: Path, engine_name: str = FILE_ENGINE, *, part_power: int = 0) -> ErasureNode:
+    """Returns an object server whose policy 1 has the scheme 2+2."""
+    coded = Policy(POLICY_INDEX, "cold", policy_type=ERASURE_CODING, engine=engine_name, erasure=SCHEME)
+    policies, clock = Policies([Policy(0, "gold", is_default=True), coded]), SimClock(1_795_238_400.0)
+    context = EngineContext(
+        Devices(root, mount_check=False), SECRETS, clock, GreenFs(), part_power=lambda _: part_power
+    )
+    engine = engines_for(policies, context)[POLICY_INDEX]
+    node = ErasureNode(root, clock=clock, engine=engine, policies=policies)
+    node.engine = engine
+    return node
