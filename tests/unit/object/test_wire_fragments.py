@@ -1,5 +1,6 @@
 """Recorded conversations about an erasure-coded policy, replayed: vectors/wire/{ec,ssync-ec}.jsonl."""
 
+import re
 from base64 import b64decode
 
 import pytest
@@ -32,7 +33,8 @@ def sent(record):
 def play(node, record, body_type=FakeBody, server=None):
     request = record["request"]
     path = request["path"] if server is None else f"/sdb{server[6]}/" + request["path"].split("/", 2)[2]
-    return node.call(request["method"], path, dict(request["headers"]), body_type(sent(record)))
+    headers = {name: re.sub(r"<container(.)>", r"620\1", value) for name, value in request["headers"]}
+    return node.call(request["method"], path, headers, body_type(sent(record)))
 
 
 def undo_commit(node, path):
