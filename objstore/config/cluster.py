@@ -36,6 +36,7 @@ from objstore.core.policy import (
     MEMORY_ENGINE,
     OFFERED_ENGINES,
     PACKED_ENGINE,
+    POLICY_NAME,
     REPLICATION,
     SEGMENT_SIZE,
     UNPACKING_ENGINE,
@@ -52,7 +53,6 @@ OWN_SECTION = "objstore"
 TRAFFIC_KEY = "cluster_traffic"
 EXEMPT_KEY = "unauthenticated_hosts"
 POLICY_SECTION = re.compile(r"storage-policy:(?P<index>\d+)")
-_POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
 ENGINE_KEY = "diskfile_module"
 CONVERT_KEY = "convert_to"
 ENGINE_MODULES = {FILE_ENGINE: "", PACKED_ENGINE: "egg:objstore#packed", UNPACKING_ENGINE: "egg:objstore#unpacking"}
@@ -317,7 +317,7 @@ def _name_problems(settings: PolicySettings, index: int) -> list[tuple[str, str,
     """Returns (key, value, expected) for each problem with a policy's names or storage engine."""
     invalid = []
     for key, name in (("name", settings.name), *(("aliases", alias) for alias in settings.aliases)):
-        if not _POLICY_NAME.fullmatch(name):
+        if not POLICY_NAME.fullmatch(name):
             invalid.append((key, name, "letters, digits and dashes"))
         elif name.lower() == LEGACY_NAME.lower() and index != LEGACY_INDEX:
             invalid.append((key, name, f"another name: {LEGACY_NAME} belongs to index {LEGACY_INDEX}"))

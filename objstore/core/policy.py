@@ -6,12 +6,14 @@ always exists. See doc/formats/names.md.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 
 LEGACY_INDEX = 0
 LEGACY_NAME = "Policy-0"
+POLICY_NAME = re.compile(r"[A-Za-z0-9-]+")
 FILE_ENGINE, PACKED_ENGINE, UNPACKING_ENGINE, MEMORY_ENGINE = "files", "packed", "unpacking", "memory"
 """The names of the storage engines (storage/engines.py). The unpacking one reads packed objects, but writes files."""
 OFFERED_ENGINES = (PACKED_ENGINE, FILE_ENGINE)
@@ -124,6 +126,7 @@ class Policies:
         if len(defaults) != 1:
             raise ValueError(f"{len(defaults)} storage policies have default = yes: expected one")
         self.default = defaults[0]
+        self.has_erasure_coding = any(policy.erasure is not None for policy in self)
         if self.default.is_deprecated:
             raise ValueError(f"storage policy {self.default.name} is both default and deprecated")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from objstore.core.hashing import partition_of
 from objstore.core.policy import Policies
 from objstore.ring.model import HASH_BITS, ReplicaLocation
-from objstore.ring.reload import ReloadingRing
+from objstore.ring.policy_rings import policy_ring
 from objstore.wire.consistency.times import primaries_header
 
 
@@ -19,7 +19,7 @@ class Placement:
     """The rings of all policies."""
 
     def __init__(self, swift_dir: Path, policies: Policies) -> None:
-        self._rings = {policy.index: ReloadingRing(swift_dir / f"{policy.ring_name}.ring.gz") for policy in policies}
+        self._rings = {policy.index: policy_ring(swift_dir, policy) for policy in policies}
 
     def read(self) -> None:
         """Loads the rings. Call it before the fork, so that workers share them and each notices when one is

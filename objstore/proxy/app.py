@@ -71,6 +71,7 @@ from objstore.proxy.responses import without_error_body
 from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
 from objstore.proxy.services import ProxyRings, Services
 from objstore.proxy.settings import ProxySettings
+from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.shared_memory import generations
@@ -313,7 +314,7 @@ def make_services(
     rings = ProxyRings(
         ReloadingRing(directory / "account.ring.gz"),
         ReloadingRing(directory / "container.ring.gz"),
-        {policy.index: ReloadingRing(directory / f"{policy.ring_name}.ring.gz") for policy in cluster.policies},
+        {policy.index: policy_ring(directory, policy) for policy in cluster.policies},
     )
     for ring in (rings.account, rings.container, *rings.objects.values()):
         ring.current  # noqa: B018  (load it now, so that an unusable ring stops the server from starting)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import math
 import os
+from collections.abc import Callable
 from pathlib import Path
 
 from objstore.ring.formats.ring_file import RingFileError, load
@@ -27,9 +28,19 @@ _logger = logging.getLogger(__name__)
 
 
 class ReloadingRing:
-    """The ring in a file, which is loaded again when the file has changed."""
+    """The ring in a file, which is loaded again when the file has changed.
 
-    def __init__(self, path: str | Path, interval_s: float = CHECK_INTERVAL_S, clock: Clock | None = None) -> None:
+    problem_of: Returns why a ring must not be used, or "" if it may.
+    """
+
+    def __init__(
+        self,
+        path: str | Path,
+        interval_s: float = CHECK_INTERVAL_S,
+        clock: Clock | None = None,
+        problem_of: Callable[[Ring], str] = lambda ring: "",
+    ) -> None:
+        self._problem_of = problem_of
         self.path = Path(path)
         self._interval_s = interval_s
         self._clock = clock or SystemClock()
@@ -45,7 +56,7 @@ class ReloadingRing:
         now = self._clock.monotonic()
         if self._ring is None:
             self._signature = self._file_signature()
-            self._ring = load(self.path)
+            self._ring = self._load()
             self._checked_s = now
             self._begin_grace()
         elif now - self._checked_s >= self._interval_s:
@@ -99,13 +110,19 @@ class ReloadingRing:
             return
         self._signature = signature
         try:
-            self._ring = load(self.path)
+            self._ring = self._load()
         except RingFileError as error:
             _logger.error("ring not reloaded, keeping the one in use: %s version=%s", error, old.version)
             return
         self._known_s = self._clock.monotonic() + self._interval_s - self._file_age_s()
         self._begin_grace()
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)
+
+    def _load(self) -> Ring:
+        ring = load(self.path)
+        if problem := self._problem_of(ring):
+            raise RingFileError(self.path, problem)
+        return ring
 
     def _begin_grace(self) -> None:
         """Starts the grace period. It runs from the arrival of the file, so it ends at the same time in every

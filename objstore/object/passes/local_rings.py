@@ -10,6 +10,7 @@ from pathlib import Path
 from objstore.core.policy import Policies
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.model import Device, ReplicaLocation, Ring
+from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 
 _log = logging.getLogger("objstore.object-replicator")
@@ -71,7 +72,7 @@ class ObjectRings:
 
     def __post_init__(self) -> None:
         self._files: Mapping[int, ReloadingRing] = {
-            policy.index: ReloadingRing(self.swift_dir / f"{policy.ring_name}.ring.gz") for policy in self.policies
+            policy.index: policy_ring(self.swift_dir, policy) for policy in self.policies
         }
         for policy in self.policies:
             self.current(policy.index)

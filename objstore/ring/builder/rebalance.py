@@ -11,7 +11,9 @@ ones:
 A rebalance moves at most one replica of a partition, and none if the partition moved less than min_part_hours ago. Two
 of three replicas are therefore always where every node expects them. Lost replicas are exempt from this rule. So is a
 replica that shares its host or drive with another one and can move to a host without any, because one failure would
-destroy both, and the other one stays in place.
+destroy both, and the other one stays in place. A strict rebalance does not make the second exception.
+
+A replica always stays in its row. With erasure coding, the row is the index of the fragment.
 
 See doc/decisions/0003-ring-rebalance.md.
 """
@@ -52,13 +54,19 @@ class RebalanceOutcome:
 
 
 def rebalance(
-    rows: Sequence[Row[int]], plan: TierPlan, is_locked: Callable[[int], bool], random: Random
+    rows: Sequence[Row[int]],
+    plan: TierPlan,
+    is_locked: Callable[[int], bool],
+    random: Random,
+    *,
+    is_strict: bool = False,
 ) -> RebalanceOutcome:
     """Returns the table after one rebalance.
 
     rows: The current table, which is not modified. Unassigned entries have all bits set. Every drive in it must be in
     the plan, and every row but the last must be full.
     is_locked(partition): Returns whether the partition has moved too recently to move again.
+    is_strict: Of a locked partition, only lost replicas move.
     """
     space = Workspace([row[:] for row in rows], plan, is_locked, random)
     lost = _lost_replicas(space)
@@ -66,7 +74,7 @@ def rebalance(
         _fill(space)
     else:
         _place(space, lost)
-        _disperse(space)
+        _disperse(space, is_strict)
         _balance(space)
         move_along_chains(space)
     return _outcome(rows, space)
@@ -115,13 +123,13 @@ def _best_place(space: Workspace, counts: dict[int, int]) -> int | None:
     return space.place_for(counts, wanting=False) if device is None else device
 
 
-def _disperse(space: Workspace) -> None:
+def _disperse(space: Workspace, is_strict: bool) -> None:
     faulty = [p for p in range(space.partition_count) if space.faults(space.counts(p)) != NO_FAULTS]
     space.random.shuffle(faulty)
     for partition in faulty:
         best = space.faults(space.counts(partition))
         better: tuple[int, int] | None = None
-        is_held_back = space.is_held_back(partition)
+        is_held_back = not is_strict and space.is_held_back(partition)
         replicas = space.colocated(partition) if is_held_back else space.replicas(partition)
         # The fullest drive's replica is tried first, so that of equally good moves the one that improves balance wins.
         for row_number, device in sorted(replicas, key=lambda it: -space.surplus(it[1])):

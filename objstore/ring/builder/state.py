@@ -21,6 +21,7 @@ from objstore.ring.builder.new_device import NewDevice, check_device
 from objstore.ring.builder.plan import TierPlan
 from objstore.ring.builder.rebalance import rebalance
 from objstore.ring.formats.table import MAX_TABLE_BYTES
+from objstore.ring.lookup import partitions_of
 from objstore.ring.model import HASH_BITS, Device, Ring, RingHeader, Row
 
 HOURS_MAX = 255  # The hours since a partition moved are stored in one byte.
@@ -223,6 +224,23 @@ class RingBuilder:
             self._note_moves(changed, now_s)
         return device
 
+    def transfer_device(self, device_id: int, name: str, *, now_s: int) -> Device:
+        """Does the same as replace_device(), but the old drive stays in the ring, without weight or partitions.
+
+        It can therefore be the source of moves (ring/moves.py). Returns the new drive. Raises BuilderError.
+        """
+        old = self.device(device_id)
+        new_id = next((i for i, device in enumerate(self.devices) if device is None), len(self.devices))
+        new = replace(old, id=new_id, device=name)
+        self._check(new)
+        self.change_device(device_id, weight=0.0)
+        self.devices[new_id : new_id + 1] = [new]
+        if self.rows is not None:
+            self.hold(set(partitions_of(self.rows, device_id)), now_s)
+            typecode = _ID_TYPECODES[self.id_bytes]
+            self.rows = [array(typecode, (new_id if each == device_id else each for each in row)) for row in self.rows]
+        return new
+
     def set_replicas(self, replicas: float) -> None:
         if not math.isfinite(replicas) or not 1 <= replicas <= 1024:
             raise BuilderError(f"replica count is {replicas:g}: expected 1 to 1024")
@@ -259,12 +277,13 @@ class RingBuilder:
 
     # Rebalance
 
-    def rebalance(self, *, now_s: int, seed: int | str | None = None) -> RebalanceReport:
+    def rebalance(self, *, now_s: int, seed: int | str | None = None, is_strict: bool = False) -> RebalanceReport:
         """Assigns every replica to a drive, and moves replicas as needed. Raises BuilderError if there is no usable
         drive.
 
         now_s: The wall-clock time, for min_part_hours.
         seed: The same builder and seed produce the same table.
+        is_strict: min_part_hours also holds back a replica that shares its host with another.
         """
         balance_before, dispersion_before = self.balance(), self.dispersion
         # 1. Make the plan before anything changes, because it rejects a ring without weights.
@@ -274,7 +293,9 @@ class RingBuilder:
         # 2. Prepare rows of the right number and length, without removed drives.
         rows = self._prepared_rows()
         hours, moves = self._hours_since_moves(now_s)
-        outcome = rebalance(rows, plan, lambda p: moves[p] + hours < self.min_part_hours, Random(seed))
+        outcome = rebalance(
+            rows, plan, lambda p: moves[p] + hours < self.min_part_hours, Random(seed), is_strict=is_strict
+        )
         # 3. Adopt the result. The hours of all partitions are now relative to the current time.
         removed, changed_count = tuple(sorted(self.removed)), sum(outcome.changed)
         if changed_count:
