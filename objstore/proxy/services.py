@@ -238,7 +238,11 @@ class Services:
         """
         if place.settings.is_strong and len(place.members) > 1:
             request = request._replace(headers=[*request.headers, (title(WANTS_DIGEST), "yes")])
-            quorum_read = DatabaseQuorumRead(self.primary_calls(place, request, use_replication), with_rows=with_rows)
+            calls, accepts_half = (
+                self.primary_calls(place, request, use_replication),
+                self.cluster.policies.has_erasure_coding,
+            )
+            quorum_read = DatabaseQuorumRead(calls, with_rows=with_rows, accepts_half=accepts_half)
             quorum_read.run()
             self._note_primaries(place, quorum_read.voters.named)
             if not quorum_read.is_unknown:

@@ -9,6 +9,10 @@ during the repair, as one on a frozen or full drive does, the read continues wit
 
 A stale primary may have lost what it acknowledged (consistency/sync_state.py), so it is treated as if it had not
 responded. The exception is that all members have responded, because all surviving data is then known.
+
+A cluster with an erasure-coded policy must serve reads with half of a database's replicas gone, for example with two of
+four nodes (consistency/fault_tolerance.py). If no majority responds there, half of the replicas suffice, because they
+include a member of every majority that has acknowledged a change or will revoke a lease.
 """
 
 from __future__ import annotations
@@ -16,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.quorum import quorum_size
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.proxy.read.primary_calls import PrimaryCalls
@@ -29,8 +34,9 @@ class DatabaseQuorumRead:
     true if a server returns no digest, in which case a quorum read is no better than any other.
     """
 
-    def __init__(self, calls: PrimaryCalls, *, with_rows: bool) -> None:
+    def __init__(self, calls: PrimaryCalls, *, with_rows: bool, accepts_half: bool = False) -> None:
         """With with_rows, the listed rows must match too; otherwise only the existence and metadata must."""
+        self._accepts_half = accepts_half
         self._calls = calls
         self._with_rows = with_rows
         self._digests: dict[int, DatabaseDigest] = {}
@@ -52,7 +58,7 @@ class DatabaseQuorumRead:
         try:
             for _ in calls.nodes:
                 self._collect_responses()
-                if self._first is None or self.is_unknown or not self._is_majority(self._counted()):
+                if self._first is None or self.is_unknown or not self._is_sufficient(self._counted()):
                     return
                 failed = self._repair_and_respond(self._first)
                 if failed is None:
@@ -72,6 +78,12 @@ class DatabaseQuorumRead:
 
     def _is_majority(self, counted: Collection[int]) -> bool:
         return self._calls.seats.is_majority(counted, counted)
+
+    def _is_sufficient(self, counted: Collection[int]) -> bool:
+        """Returns whether these members decide the read, once no further member can respond."""
+        seats = self._calls.seats
+        is_half = self._accepts_half and len(seats.touched(counted)) >= quorum_size(seats.count)
+        return is_half or self._is_majority(counted)
 
     def _collect_responses(self) -> None:
         """Collects responses until a majority has reported digests and one replica has served the request.
