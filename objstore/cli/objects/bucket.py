@@ -23,10 +23,12 @@ from objstore.client.errors import ClientError, RequestRefused, Stopped
 from objstore.client.location import segments_container
 from objstore.client.transfer.workers import JobStatus
 from objstore.core.sizes import describe_size
+from objstore.s3.protocol.documents import document
 
 EXAMPLE = """\
 example:
   objstore bucket create photos --quota 10G --versioning
+  objstore bucket create backups --policy cold     use another storage policy; see: objstore policy
   objstore bucket set photos --public read         let anyone download objects; --public no ends this
   objstore bucket set photos --quota none
   objstore bucket set photos --encryption          encrypt new objects at rest
@@ -42,6 +44,7 @@ Creating a bucket that you already have is not an error, and applies the given s
 Exit codes: 0 success; 1 failure.
 """
 _ERRORS_SHOWN = 10
+_POLICY = "x-storage-policy"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -59,6 +62,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             metavar=setting.metavar,
             help=setting.help,
         )
+    parser.add_argument("--policy", metavar="NAME", help="create: the storage policy, if not the cluster's default")
     parser.add_argument("--force", action="store_true", help="remove: first delete all objects and their versions")
     parser.add_argument("-y", "--yes", action="store_true", help="do not prompt for confirmation")
     parser.add_argument("--json", action="store_true", help="print the result as JSON")
@@ -74,6 +78,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         raise CommandError(f"--{given[0].name} applies only to bucket create and bucket set", code=USAGE)
     if arguments.force and action != "remove":
         raise CommandError("--force applies only to bucket remove", code=USAGE)
+    if arguments.policy is not None and action != "create":
+        raise CommandError("--policy applies only to bucket create", code=USAGE)
     if action == "set" and not given:
         raise CommandError(f"bucket set needs one of {', '.join(f'--{each.name}' for each in SETTINGS)}", code=USAGE)
     return with_s3(arguments, terminal, lambda s3: ACTIONS[action](s3, arguments, terminal))
@@ -92,9 +98,13 @@ def _given(arguments: argparse.Namespace) -> list[BucketSetting[Any]]:
 
 def _create(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:
     bucket = arguments.bucket
-    is_new = s3.account.head(f"/{bucket}") is None
+    existing, policy = s3.account.head(f"/{bucket}"), arguments.policy
+    is_new = existing is None
+    if policy and existing is not None and (found := existing.get(_POLICY, "")).lower() != policy.lower():
+        raise CommandError(printable(f"the bucket {bucket} already exists with the policy {found}"), code=FAILED)
+    body = document("CreateBucketConfiguration", [("LocationConstraint", f":{policy}")]) if policy else b""
     try:
-        s3.request("PUT", bucket)
+        s3.request("PUT", bucket, body=body)
     except S3Refused as error:
         if error.code != "BucketAlreadyOwnedByYou":
             raise
@@ -126,10 +136,11 @@ def _show(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> in
     headers = _headers(s3, bucket)
     count, size_bytes = (int(headers.get(f"x-container-{name}", "0")) for name in ("object-count", "bytes-used"))
     values = {setting.name: setting.read(s3, bucket) for setting in SETTINGS}
+    policy = headers.get(_POLICY, "")
     if arguments.json:
-        terminal.say(json.dumps({"name": bucket, "objects": count, "bytes": size_bytes, **values}))
+        terminal.say(json.dumps({"name": bucket, "objects": count, "bytes": size_bytes, "policy": policy, **values}))
         return OK
-    lines = {"bucket": bucket, "objects": str(count), "size": describe_size(size_bytes)}
+    lines = {"bucket": bucket, "objects": str(count), "size": describe_size(size_bytes), "policy": policy}
     lines |= {setting.name: setting.describe(values[setting.name]) for setting in SETTINGS}
     for name, text in lines.items():
         terminal.say(printable(f"{name:{max(map(len, lines))}}  {text}"))

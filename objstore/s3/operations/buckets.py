@@ -10,6 +10,7 @@ from objstore.authz.operation import Permission
 from objstore.authz.s3_acl import CANNED_OF_BUCKETS
 from objstore.core.info import ContainerInfo
 from objstore.core.names import quoted, wsgi_of
+from objstore.core.policy import POLICY_NAME
 from objstore.core.timestamp import Timestamp
 from objstore.core.uploads import is_swift_upload_container
 from objstore.http.status import HTTPStatus
@@ -35,6 +36,7 @@ from objstore.s3.protocol.times import document_time
 XML = "application/xml"
 DEFAULT_LOCATION = "us-east-1"
 _BUCKETS_MAX = 10_000
+_POLICY = "x-storage-policy"
 
 
 def list_buckets(call: S3Call) -> Response:
@@ -114,7 +116,8 @@ def create(call: S3Call) -> Response:
     bucket, account = call.bucket, call.signed.key.account
     check_new_bucket(bucket)
     body = call.body()
-    headers = new_bucket_headers(call, _configured(call, body) if body else {})
+    sysmeta, policy = _configured(call, body) if body else ({}, "")
+    headers = new_bucket_headers(call, sysmeta) | ({_POLICY: policy} if policy else {})
     lock = object_lock.of_new_bucket(call)
     names: BucketNames | None = call.environ.get(keys.BUCKET_NAMES)
     owner = account if names is None else names.claim(call.environ, bucket, account)
@@ -123,7 +126,7 @@ def create(call: S3Call) -> Response:
     if owner != account:
         raise S3Error("BucketAlreadyExists", fields={"BucketName": bucket})
     if (info := call.info(account, bucket, fresh=True)).exists:
-        _check_rights(call, account)
+        _check_existing_bucket(call, account, policy)
         if lock and not info.has_object_lock:
             why = "You already own this bucket, and it has no object lock. Enable versioning and then object lock."
             raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": bucket})
@@ -135,34 +138,50 @@ def create(call: S3Call) -> Response:
         if not response.is_success:
             if names is not None:
                 names.release(bucket, account)
-            raise call.failure(response)
+            error = call.failure(response)
+            raise _unknown_policy(policy) if policy and response.status == HTTPStatus.BAD_REQUEST else error
         response.discard()
     return Response(HTTPStatus.OK, {"location": f"/{bucket}"})
 
 
-def _configured(call: S3Call, body: bytes) -> dict[str, str]:
-    """Returns the system metadata that the body of a CreateBucket request specifies. Raises S3Error."""
+def _configured(call: S3Call, body: bytes) -> tuple[dict[str, str], str]:
+    """Returns the system metadata and the storage policy, or "", that the body of a CreateBucket request specifies.
+
+    The location REGION:POLICY or :POLICY selects a policy, as it selects a placement target in Ceph. Raises S3Error.
+    """
     configuration = parsed(body, "CreateBucketConfiguration")
     others = sorted({str(each.tag) for each in configuration} - {"LocationConstraint", "Tags"})
     if others:
         raise not_implemented(f"{', '.join(others)} in CreateBucketConfiguration")
     location = text_in(configuration, "LocationConstraint") or ""
-    _check_location(call, location)
+    region, _, policy = (location, "", "") if location == call.settings.location else location.partition(":")
+    _check_location(call, region)
+    if policy and not POLICY_NAME.fullmatch(policy):
+        raise _unknown_policy(policy)
     sets = configuration.findall("Tags")
     if len(sets) > 1:
         raise S3Error("MalformedXML", "CreateBucketConfiguration can have only one Tags element.")
     bucket_tags = tags.of_element(sets[0], tags.BUCKET_TAGS_MAX) if sets else {}
     values = {"s3:locationconstraint": (location,)} if location else {}
     amend(call.environ, values, *([Permission("s3:PutBucketTagging")] if bucket_tags else []))
-    return pieces_of(tags.OF_BUCKET, tags.text(bucket_tags)) if bucket_tags else {}
+    return pieces_of(tags.OF_BUCKET, tags.text(bucket_tags)) if bucket_tags else {}, policy
 
 
-def _check_rights(call: S3Call, account: str) -> None:
-    """Raises S3Error if the client is not permitted to create the bucket, which already exists."""
+def _unknown_policy(name: str) -> S3Error:
+    why = f"There is no storage policy {name[:64]!r} for new buckets. GET /info lists the policies."
+    return S3Error("InvalidLocationConstraint", why)
+
+
+def _check_existing_bucket(call: S3Call, account: str, policy: str) -> None:
+    """Raises S3Error if the client is not permitted to create the bucket, which already exists, or if the bucket lacks
+    the requested storage policy."""
     response = call.subrequest("HEAD", account=account)
     if not response.is_success:
         raise call.failure(response)
     response.discard()
+    if policy and (found := response.headers.get(_POLICY, "")).lower() != policy.lower():
+        why = f"You already own this bucket, and it has the storage policy {found}."
+        raise S3Error("BucketAlreadyOwnedByYou", why, {"BucketName": call.bucket})
 
 
 def _check_existing_acl(call: S3Call, info: ContainerInfo) -> None:
