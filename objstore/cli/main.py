@@ -38,6 +38,7 @@ COMMANDS = {
     "drive": "add, drain, replace and remove drives, after showing which data will move",
     "ring": "show the rings, continue or pause a change, or distribute manual edits",
     "traffic": "show or change the authentication and encryption of the traffic between servers",
+    "policy": "list, recommend and add storage policies, with replicas or erasure coding",
     "engine": "show the storage engine of each policy, or convert a running cluster to another",
     "events": "add, list, test and remove the targets of bucket notifications",
     "config": "check every configuration file of a cluster, or locate the samples",

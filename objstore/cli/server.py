@@ -16,7 +16,7 @@ from typing import TextIO
 
 from objstore.cli.main import run_command
 from objstore.cli.terminal import CommandError, Terminal
-from objstore.cluster.health.preflight import ring_problems
+from objstore.cluster.health.preflight import erasure_problems, ring_problems
 from objstore.cluster.local.servers import ServerFile, read_server
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
@@ -90,7 +90,7 @@ def _checked(path: Path, role: str) -> ServerFile:
     cluster = load_cluster(server.swift_dir)
     if role == "proxy-server":
         complete_pipeline(server.ini)
-        lines = list(ring_problems(cluster, []))
+        lines = [*erasure_problems(cluster), *ring_problems(cluster, [])]
         if lines:
             raise CannotStart(lines)
     tls_context(server)

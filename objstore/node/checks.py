@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.preflight import ring_problems, secret_problems
+from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.local.servers import ServerFile, read_servers
 from objstore.cluster.trust.live_traffic import read_policy
 from objstore.config.cluster import Cluster, load_cluster
@@ -39,5 +39,5 @@ def check_cluster_directory(directory: ClusterDirectory) -> tuple[list[ServerFil
     except ConfigError as error:
         lines += map(str, error.problems)
     if cluster is not None and not lines:
-        lines += [*ring_problems(cluster, servers), *secret_problems(cluster, servers)]
+        lines += [*erasure_problems(cluster), *ring_problems(cluster, servers), *secret_problems(cluster, servers)]
     return servers, lines, notes

@@ -7,6 +7,8 @@ from pathlib import Path
 
 from objstore.cluster.rebalance.changes import NodeAddress
 from objstore.cluster.rebalance.device_changes import kind_of
+from objstore.cluster.setup.ini_templates import swift_conf
+from objstore.core.policy import ErasureScheme
 from objstore.ring.builder.file import save_builder
 from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.builder.state import RingBuilder
@@ -42,4 +44,12 @@ def make_etc(etc: Path, rings: tuple[str, ...] = RINGS, **options: float) -> Pat
         builder = make_builder(ring, **options)
         save_builder(builder, etc / f"{ring}.builder")
         save(builder.to_ring(), etc / f"{ring}.ring.gz")
+    return etc
+
+
+def make_erasure_etc(etc: Path, scheme: ErasureScheme, rings: tuple[str, ...] = RINGS[:3], **options: float) -> Path:
+    """Writes a swift.conf whose only policy has a scheme, and its rings. The database rings have three replicas."""
+    for ring in rings:
+        make_etc(etc, (ring,), replicas=scheme.fragment_count if ring == "object" else 3, **options)
+    (etc / "swift.conf").write_text(swift_conf("prefix", "suffix", ["cold"], schemes=[scheme]))
     return etc

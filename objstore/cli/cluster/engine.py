@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin import journal
-from objstore.admin.engines import ClusterEngines, EngineAdmin
+from objstore.admin.engines import EngineAdmin
+from objstore.admin.reloads import ClusterEngines
 from objstore.cli.cluster.arguments import add_directory_or_conf, existing_directory, settle_directory_or_conf
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory

@@ -11,6 +11,7 @@ from objstore.cli.cluster.arguments import add_optional_directory, directory_or_
 from objstore.cli.cluster.options import owner_key, tls_options, website_options
 from objstore.cli.terminal import OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.setup import console_file, first_node, linked_drives
 from objstore.cluster.setup.drive_weights import WEIGHT_MAX
 from objstore.cluster.setup.drives import DriveError, prepare_drives
@@ -28,6 +29,7 @@ _PORT_LAST = 65_535
 EXAMPLE = """\
 example:
   objstore init ~/cluster --nodes 6 --replicas 3 --policy gold:3 --policy silver:2
+  objstore init ~/cluster --policy cold:2+2 --drives /mnt/d1 /mnt/d2 /mnt/d3 /mnt/d4     use erasure coding
   objstore init /var/lib/objstore --zone z1 --drives /srv/node/d1 /srv/node/d2      create a node that others can join
 
 If DIR already contains a cluster, init reports this and changes nothing. Every option can also be set as a variable,
@@ -69,7 +71,10 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
         help="store the data on these drives instead of in DIR, with one replica on each of up to three",
     )
     plan.add_argument(
-        "--nodes", type=int, default=_DEFAULT.nodes, help="number of storage nodes (default: %(default)s)"
+        "--nodes",
+        type=int,
+        default=_DEFAULT.nodes,
+        help="number of storage nodes (default: %(default)s, or one for each fragment of a policy)",
     )
     plan.add_argument(
         "--replicas", type=float, default=_DEFAULT.replicas, help="number of replicas (default: %(default)g)"
@@ -120,7 +125,7 @@ def add_plan_arguments(parser: argparse.ArgumentParser) -> None:
     )
     plan.add_argument(
         "--policy",
-        type=_policy,
+        type=policy_definition,
         action="append",
         default=[],
         metavar="NAME[:SCHEME[:ENGINE]]",
@@ -162,6 +167,7 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         console_file.make(directory, Fs(), arguments.console_port)
     tls_options.apply(directory, arguments)
     website_options.apply(directory, arguments)
+    state_guarantees(directory, arguments, terminal)
     if arguments.zone:
         return OK
     count, noun = (len(arguments.drives), "drive") if arguments.drives else (len(directory.node_names()), "node")
@@ -170,6 +176,22 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if terminal.shows_secrets:
         terminal.say(f"show the first user's key with: objstore user key {directory.root} admin:admin")
     return OK
+
+
+def state_guarantees(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    """Prints the usable capacity and the tolerated failures of a new cluster's erasure-coded policies."""
+    if not any(isinstance(policy.scheme, ErasureScheme) for policy in arguments.policy):
+        return
+    # These imports are deferred, because they load the whole agent protocol.
+    from objstore.admin.policies import PolicyAdmin
+    from objstore.cli.cluster.policy_view import listing_lines
+
+    for listing in PolicyAdmin(directory).listings():
+        if listing.policy.erasure is not None:
+            for line in listing_lines(listing, is_default=listing.policy.is_default):
+                terminal.say(line)
+    if len(directory.node_names()) > 1:
+        terminal.say("All nodes are on this machine, and their drives are directories in DIR.")
 
 
 def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
@@ -221,8 +243,10 @@ def plan_of_node(arguments: argparse.Namespace) -> InitPlan:
 
 
 def _with_implied(arguments: argparse.Namespace) -> argparse.Namespace:
-    """Returns the arguments with the defaults that --port 0, --drives and --dev imply for other options."""
+    """Returns the arguments with the defaults that --port 0, --policy, --drives and --dev imply for other options."""
     implied: dict[str, object] = {} if arguments.port else {"node_port": 0}
+    schemes = [policy.scheme for policy in arguments.policy if isinstance(policy.scheme, ErasureScheme)]
+    implied["nodes"] = max([arguments.nodes, *(scheme.fragment_count for scheme in schemes)])
     if arguments.drives:
         implied |= {"nodes": 1, "replicas": min(_DEFAULT.replicas, len(arguments.drives))}
     if arguments.dev:
@@ -265,14 +289,9 @@ def _port(text: str) -> int:
     return int(text)
 
 
-def _policy(text: str) -> tuple[str, float | ErasureScheme | None, str]:
-    name, has_replicas, rest = text.partition(":")
-    replicas, has_engine, engine = rest.partition(":")
-    if has_engine and engine not in OFFERED_ENGINES:
-        raise argparse.ArgumentTypeError(f"{text}: expected one of the engines {', '.join(OFFERED_ENGINES)}")
-    if counts := re.fullmatch(r"([0-9]{1,3})\+([0-9]{1,3})", replicas):
-        try:
-            return name, ErasureScheme(int(counts[1]), int(counts[2])), engine
-        except ValueError as error:
-            raise argparse.ArgumentTypeError(f"{text}: {error}") from None
-    return name, float(replicas) if has_replicas else None, engine
+def policy_definition(text: str) -> PolicyDefinition:
+    """Parses NAME[:SCHEME[:ENGINE]], as an argparse type."""
+    try:
+        return PolicyDefinition.parse(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None

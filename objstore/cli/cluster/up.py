@@ -90,6 +90,7 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     if not directory.exists:
         init.make(directory, arguments)
         owner_key.store(directory, pair, terminal.environ, needs_owner=True)
+        init.state_guarantees(directory, arguments, terminal)
     _check_writable(directory)
     if arguments.encrypt_traffic:
         traffic.warn_if_unencrypted(directory, terminal)

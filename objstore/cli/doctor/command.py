@@ -27,7 +27,7 @@ from objstore.cli.doctor.clock import describe_clock as shown_clock
 from objstore.cli.doctor.drives import check_drives
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.directory import STORAGE_KINDS, ClusterDirectory
-from objstore.cluster.health.preflight import ring_problems, secret_problems
+from objstore.cluster.health.preflight import erasure_problems, ring_problems, secret_problems
 from objstore.cluster.local.servers import PROXY_NODE, ServerFile, read_server, scan_server
 from objstore.cluster.setup.node_layout import SECRET_FILES
 from objstore.config.cluster import load_cluster
@@ -127,7 +127,11 @@ def examine_node(conf: Path) -> tuple[list[DoctorFinding], list[str], str]:
     try:
         cluster = load_cluster(conf)
         if not problems:
-            problems += [*ring_problems(cluster, servers), *secret_problems(cluster, servers)]
+            problems += [
+                *erasure_problems(cluster),
+                *ring_problems(cluster, servers),
+                *secret_problems(cluster, servers),
+            ]
     except ConfigError as error:
         problems += map(str, error.problems)
     modes = check_file_modes([conf / "swift.conf", conf / "proxy-server.conf"])

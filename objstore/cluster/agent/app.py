@@ -82,6 +82,8 @@ ROUTES = {
     ("PUT", "/v1/traffic"): _Route(Agent.put_traffic, 1 << 17),
     ("GET", "/v1/engines"): _Route(Agent.engines, 0),
     ("PUT", "/v1/engines"): _Route(Agent.put_engines, 1 << 17),
+    ("POST", "/v1/policies"): _Route(Agent.create_policy, _SMALL),
+    ("PUT", "/v1/policies"): _Route(Agent.put_policy, _SMALL),
     ("PUT", "/v1/users"): _Route(Agent.change_user, 1 << 15),
     ("PUT", "/v1/access-keys"): _Route(Agent.put_access_keys, 1 << 19),
     ("GET", "/v1/reports/status"): _Route(lambda agent, _: agent.report("status"), 0),

@@ -6,6 +6,7 @@ agent keeps that file up to date, so a command connects to the coordinator direc
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
@@ -21,6 +22,7 @@ from objstore.cluster.agent.rpc import (
 )
 from objstore.cluster.agent.service import own_membership
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.changes import Change
 from objstore.cluster.rebalance.local_drives import DriveInspection
 from objstore.cluster.rebalance.messages import encode_request, plan_of
@@ -91,6 +93,13 @@ class CoordinatorClient:
                 coordinator, "POST", "/v1/apply", body, timeout_s=PLAN_S, answer_max=BYTES_MAX
             )
         return unpacked(response)[1]
+
+    def create_policy(self, wanted: PolicyDefinition) -> int:
+        """Creates the ring of a policy unless it exists, and returns the policy's index."""
+        body = json.dumps({"policy": str(wanted)}).encode()
+        with self._at_coordinator() as coordinator:
+            response = self._calls.body_of(coordinator, "POST", "/v1/policies", body, timeout_s=PLAN_S)
+        return Fields.parse(response, "response").number("index")
 
     def facts(self, timeout_s: float = REQUEST_TIMEOUT_S) -> ClusterView:
         """Returns the coordinator's view of all nodes."""

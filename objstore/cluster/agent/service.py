@@ -33,12 +33,14 @@ from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.fan_out import ParallelCaller
 from objstore.cluster.health.backfill import NodeDriveMonitor
 from objstore.cluster.health.convergence import Convergence
-from objstore.cluster.local import engine_state, traffic_settings
+from objstore.cluster.local import engine_state, policy_state, traffic_settings
+from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.foreign_nodes import ForeignNodes
 from objstore.cluster.rebalance.local_drives import LocalDrives
 from objstore.cluster.rebalance.member_changes import MemberChanges
 from objstore.cluster.rebalance.messages import change_of
+from objstore.cluster.rebalance.new_policy import create_policy
 from objstore.cluster.rebalance.steps import StepScheduler
 from objstore.cluster.state import members as members_file
 from objstore.cluster.state.members import MembersError
@@ -253,6 +255,17 @@ class Agent:
             rings = self._changes.apply(change, version, usage)
         self.wake()
         return packed(rings, members.term)
+
+    def create_policy(self, body: bytes) -> bytes:
+        """Creates the ring of the policy in a body {"policy": "cold:4+2:packed"}, and returns {"index"}."""
+        try:
+            wanted = PolicyDefinition.parse(Fields.parse(body, "body").text("policy"))
+        except ValueError as error:
+            raise BadFields(f"policy: {error}") from None
+        with self._as_coordinator():
+            index = create_policy(self._directory.etc, self._coordinator, wanted, self._fs)
+        self.wake()
+        return json.dumps({"index": index}).encode()
 
     def version(self, _: bytes) -> bytes:
         self.membership.require_coordinator()
@@ -487,6 +500,11 @@ class Agent:
         """Makes this node enter the stages in the body, and returns its EngineState from before that."""
         with self._changing_users:
             return engine_state.enter_stages(self._directory, engine_state.stages_of(body), self._fs).to_json()
+
+    def put_policy(self, body: bytes) -> bytes:
+        """Takes the PolicyStep in the body, and returns this node's EngineState from before that."""
+        with self._changing_users:
+            return policy_state.take_step(self._directory, policy_state.policy_step_of(body), self._fs).to_json()
 
     def rings(self, _: bytes) -> bytes:
         """Returns this node's rings. Raises RingsRefused if they differ from the set that was installed last."""

@@ -1,6 +1,7 @@
 """The evidence that a node's data has converged on its rings, which lets the next step of a change start early.
 
-A node has converged at a ring version if the last pass of each of its replicators:
+A node has converged at a ring version if the last pass of each of its replicators, and of its reconstructor
+if a policy is erasure-coded:
 
 - began after all the node's servers had loaded these rings, by the node's own clock;
 - covered all drives;
@@ -23,9 +24,11 @@ from objstore.cluster.local.drive_contents import partitions_in
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, scan_servers
 from objstore.cluster.state.ring_manifest import FILE_NAME, InvalidManifest, read_manifest
+from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.inifile import DEFAULT
 from objstore.consistency.sync_state import STALE_PARTITIONS
+from objstore.core.policy import Policies
 from objstore.daemon import recon
 from objstore.ring.reload import CHECK_INTERVAL_S
 from objstore.runtime.clock import Clock
@@ -57,7 +60,7 @@ class Convergence:
 
     def _is_since(self, since_s: float) -> bool:
         servers = {server.role: server for server in scan_servers(self.directory) if server.node == self.node}
-        now_s = self.clock.now().seconds
+        now_s, policies = self.clock.now().seconds, load_cluster(self.directory.etc).policies
         for kind in STORAGE_KINDS:
             server = servers.get(f"{kind}-server")
             # If the servers read their rings from another directory, it is unknown when they received them.
@@ -65,10 +68,22 @@ class Convergence:
                 return False
             cache = server.ini.pairs(DEFAULT).get(RECON_KEY, str(self.directory.cache(self.node)))
             found = recon.read(recon.recon_file(Path(cache), recon.DAEMONS))
-            jobs = clean_jobs(found, f"{kind}-replicator", since_s, now_s)
-            if jobs is None or (not jobs and _has_partitions(drive_paths(server), kind)):
-                return False
+            for daemon, directories in _repair_daemons(kind, policies).items():
+                jobs = clean_jobs(found, daemon, since_s, now_s)
+                if jobs is None or (not jobs and _has_partitions(drive_paths(server), directories)):
+                    return False
         return True
+
+
+def _repair_daemons(kind: str, policies: Policies) -> dict[str, list[str]]:
+    """Returns the daemons that move one kind of data, each with the directories of a drive that it is in charge of."""
+    if kind != "object":
+        return {f"{kind}-replicator": [f"{kind}s"]}
+    daemons: dict[str, list[str]] = {"object-replicator": []}
+    for policy in policies:
+        daemon = "object-replicator" if policy.erasure is None else "object-reconstructor"
+        daemons.setdefault(daemon, []).append(policy.directory("objects"))
+    return daemons
 
 
 def clean_jobs(entries: Mapping[str, Any], name: str, since_s: float, now_s: float) -> int | None:
@@ -110,12 +125,12 @@ def _number(entry: Mapping[str, Any], name: str) -> float | None:
     return value if isinstance(value, int | float) and not isinstance(value, bool) else None
 
 
-def _has_partitions(drives: list[Path], kind: str) -> bool:
+def _has_partitions(drives: list[Path], directories: list[str]) -> bool:
     """Returns whether any drive has a partition. This distinguishes an idle replicator from one that did not find its
     drives in the rings, which also has no jobs."""
     for drive in drives:
-        for top in (drive / f"{kind}s", *drive.glob(f"{kind}s-*")):
+        for name in directories:
             with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-                if partitions_in(top):
+                if partitions_in(drive / name):
                     return True
     return False

@@ -16,9 +16,11 @@ from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster
 from objstore.config.server import CLIENT_FACING_ROLES
+from objstore.erasure.library import unavailable_reason
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
+from objstore.ring.policy_rings import ring_mismatch
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.net.listen import format_address
 from objstore.runtime.process import expendable
@@ -29,8 +31,9 @@ DRIVES_S = 3.0
 
 
 def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
-    """Yields a problem for each ring that is missing, damaged, of a newer format, or names none of the local
-    servers."""
+    """Yields a problem for each ring that is missing, damaged, of a newer format, does not suit its policy, or names
+    none of the local servers."""
+    policies = {policy.ring_name: policy for policy in cluster.policies}
     for name, role in _rings(cluster):
         path = cluster.swift_dir / f"{name}.ring.gz"
         try:
@@ -38,6 +41,8 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
         except RingFileError as error:
             yield f"{error}; write it with: objstore-ring-builder {path.with_name(name + '.builder')} write_ring"
             continue
+        if name in policies and (mismatch := ring_mismatch(policies[name], ring)):
+            yield f"{path}: {mismatch}"
         known = {(device.ip, device.port) for device in ring.devices if device is not None}
         mine = {server.address for server in servers if server.role == role}
         if mine and not mine & known:
@@ -45,6 +50,13 @@ def ring_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:
                 f"{path}: this is the ring of another cluster: none of its devices has the address of a local {role} "
                 f"({_some(mine)}); its addresses are {_some(known)}"
             )
+
+
+def erasure_problems(cluster: Cluster) -> Iterator[str]:
+    """Yields a problem for each erasure-coded policy whose code is not available on this machine."""
+    for policy in cluster.policies:
+        if policy.erasure is not None and (reason := unavailable_reason(policy.erasure)):
+            yield f"{cluster.swift_dir / 'swift.conf'}: policy {policy.name}: {reason}"
 
 
 def secret_problems(cluster: Cluster, servers: list[ServerFile]) -> Iterator[str]:

@@ -11,7 +11,8 @@ Different nodes may be in any stages, because they exchange objects and not thei
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -21,11 +22,13 @@ from objstore.core.policy import FILE_ENGINE, LEGACY_NAME, OFFERED_ENGINES, PACK
 from objstore.runtime.disk.fs import Fs
 
 WARNING = "# Packed objects cannot be read without the next line. To change it, run: objstore engine DIR files\n"
-_SECTION = re.compile(rf"^\[{POLICY_SECTION.pattern}\].*\n(?P<body>(?:(?!\[).*\n)*)", re.MULTILINE)
+SECTION = re.compile(rf"^\[{POLICY_SECTION.pattern}\].*\n(?P<body>(?:(?!\[).*\n)*)", re.MULTILINE)
 _ENTRIES = re.compile(
     rf"^{re.escape(WARNING)}|^(?:{ENGINE_KEY}|{CONVERT_KEY})[ \t]*[=:].*\n(?:[ \t]+\S.*\n)*", re.MULTILINE
 )
 _LAST_ENTRY = re.compile(r"(?:.*\n)*[ \t]*[^#;\s].*\n")
+_LOCK = ".engine.lock"
+_LOCK_TIMEOUT_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +72,20 @@ def may_follow(current: EngineStage, following: EngineStage) -> bool:
     return following in (current, stages[0]) or current == stages[stages.index(following) - 1]
 
 
+@contextmanager
+def swift_conf_lock(etc: Path, fs: Fs) -> Iterator[None]:
+    """Excludes other commands and the agent from the policies. Raises LockTimeout.
+
+    The lock file is removed, because they may run as different users.
+    """
+    path = str(etc / _LOCK)
+    with fs.lock(path, _LOCK_TIMEOUT_S):
+        try:
+            yield
+        finally:
+            fs.unlink(path)
+
+
 def write_stages(etc: Path, stages: Mapping[int, EngineStage], fs: Fs) -> None:
     """Changes the stages of some policies, by index, in swift.conf. Raises OSError."""
     replace_swift_conf(etc, with_stages((etc / FILE_NAME).read_text(encoding="latin-1"), stages), fs)
@@ -77,7 +94,7 @@ def write_stages(etc: Path, stages: Mapping[int, EngineStage], fs: Fs) -> None:
 def with_stages(text: str, stages: Mapping[int, EngineStage]) -> str:
     """Returns the text of swift.conf with these stages. All other lines stay as they are."""
     text = text if text.endswith("\n") else f"{text}\n"
-    if not _SECTION.search(text):
+    if not SECTION.search(text):
         text += f"\n[storage-policy:0]\nname = {LEGACY_NAME}\ndefault = yes\n"
 
     def changed(section: re.Match[str]) -> str:
@@ -89,4 +106,4 @@ def with_stages(text: str, stages: Mapping[int, EngineStage]) -> str:
         end = entries.end() if (entries := _LAST_ENTRY.match(others)) else 0
         return section[0].removesuffix(section["body"]) + others[:end] + stage.lines() + others[end:]
 
-    return _SECTION.sub(changed, text)
+    return SECTION.sub(changed, text)

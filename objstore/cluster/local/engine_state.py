@@ -4,8 +4,8 @@ agent."""
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -14,9 +14,11 @@ from typing import Any
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local import conversion_report
 from objstore.cluster.local.conversion_report import ROWS_MAX, DriveReport
-from objstore.cluster.local.engine_settings import EngineStage, may_follow, write_stages
+from objstore.cluster.local.engine_settings import EngineStage, may_follow, swift_conf_lock, with_stages
 from objstore.cluster.local.identity import drive_paths
+from objstore.cluster.local.policy_settings import read_text
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
+from objstore.cluster.local.traffic_settings import replace_swift_conf
 from objstore.cluster.strict_json import Fields
 from objstore.config.cluster import load_cluster
 from objstore.core.errors import DomainError
@@ -28,8 +30,6 @@ from objstore.storage.drive import DriveDirectories
 
 _START = "start it with:"
 _DRIVES_S = 2.0
-_LOCK = ".engine.lock"
-_LOCK_TIMEOUT_S = 5.0
 
 
 class EngineChangeRefused(DomainError):
@@ -153,7 +153,7 @@ def enter_stages(directory: ClusterDirectory, stages: Mapping[int, EngineStage],
 
     Raises EngineChangeRefused, LockTimeout, ConfigError or OSError.
     """
-    with _locked(directory, fs):
+    with swift_conf_lock(directory.etc, fs):
         before = read_state(directory)
         if before.obstacle:
             raise EngineChangeRefused(before.obstacle)
@@ -162,26 +162,21 @@ def enter_stages(directory: ClusterDirectory, stages: Mapping[int, EngineStage],
         if any(stage.convert_to != before.stages[index].convert_to for index, stage in stages.items()):
             for cache in recon_directories(directory).values():
                 conversion_report.remove_report(cache)
-        write_stages(directory.etc, stages, fs)
-        try:
-            reply = control.send_command(directory.run, {"do": "reload"})
-        except control.NotRunning:
-            return before  # The next start reads the new stages.
-        if not reply.get("ok"):
-            write_stages(directory.etc, {index: before.stages[index] for index in stages}, fs)
-            raise EngineChangeRefused(f"the configuration cannot be reloaded: {reply.get('error')}")
+        reload_with(directory, with_stages(read_text(directory.etc), stages), fs)
         return before
 
 
-@contextmanager
-def _locked(directory: ClusterDirectory, fs: Fs) -> Iterator[None]:
-    """Excludes other commands and the agent. The file is removed, because they may run as different users."""
-    path = str(directory.etc / _LOCK)
-    with fs.lock(path, _LOCK_TIMEOUT_S):
-        try:
-            yield
-        finally:
-            fs.unlink(path)
+def reload_with(directory: ClusterDirectory, text: str, fs: Fs) -> None:
+    """Replaces swift.conf and begins a reload, or restores the file and raises EngineChangeRefused. Raises OSError."""
+    previous = read_text(directory.etc)
+    replace_swift_conf(directory.etc, text, fs)
+    try:
+        reply = control.send_command(directory.run, {"do": "reload"})
+    except control.NotRunning:
+        return  # The next start reads the new file.
+    if not reply.get("ok"):
+        replace_swift_conf(directory.etc, previous, fs)
+        raise EngineChangeRefused(f"the configuration cannot be reloaded: {reply.get('error')}")
 
 
 def _check_stage(state: EngineState, policy_index: int, stage: EngineStage) -> None:

@@ -78,7 +78,8 @@ class DrainDrive:
 class ReplaceDrive:
     """The transfer of all partitions of `drive` to the drive `by` on the same node.
 
-    `drive` leaves the rings in the same step. `is_lost` has the same meaning as in RemoveDrive.
+    `drive` leaves the rings in the same step, unless it still works and the cluster has an erasure-coded policy.
+    `is_lost` has the same meaning as in RemoveDrive.
     """
 
     node: NodeAddress

@@ -23,9 +23,13 @@ from objstore.cluster.rebalance.changes import Change, Continue, RemoveNode
 from objstore.cluster.rebalance.device_changes import ChangeRefused, is_affected, unknown_target_message
 from objstore.cluster.rebalance.placement import RingPlacement, place
 from objstore.cluster.rebalance.plan import ChangePlan, DriveUsage
+from objstore.cluster.rebalance.ring_rules import RingRules
 from objstore.cluster.rebalance.ring_store import RingStore
 from objstore.cluster.state.ring_manifest import RingManifest, RingSet
+from objstore.config.cluster import FILE_NAME, load_cluster
+from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.core.policy import Policies
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.model import Move
 from objstore.runtime.clock import Clock, SystemClock
@@ -155,6 +159,26 @@ class RingCoordinator:
                 return self._store.ring_set(manifest)
             return self._install(decision, manifest)
 
+    def add_ring(self, name: str, builder: RingBuilder) -> None:
+        """Installs the first builder and ring of a new policy. A change that is in progress continues.
+
+        Raises ForeignRing, or ChangeRefused if the ring exists.
+        """
+        with self._opened() as manifest:
+            if foreign := self._foreign(manifest):
+                raise ForeignRing(foreign)
+            if self._store.ring_path(name).exists():
+                raise ChangeRefused(f"{self._store.ring_path(name)} exists already")
+            self._done(self._store.install({name: builder}, manifest, has_more=manifest.has_more))
+
+    def schedule_database_growth(self) -> None:
+        """Schedules automatic steps if the policies need more database replicas (ring_rules.py). Raises ConfigError."""
+        policies = self._policies()
+        with self._opened() as manifest:
+            names = [name for name in ("account", "container") if name in self._store.builder_names()]
+            if any(RingRules.of(name, policies).lacks_replica(self._store.builder(name)) for name in names):
+                self._write_manifest(replace(manifest, has_more=True))
+
     def following(self) -> RingManifest:
         """Returns the manifest, which records whether the last change has further steps."""
         with self._opened() as manifest:
@@ -273,6 +297,10 @@ class RingCoordinator:
     ) -> _Decision:
         """Plans a change. `has_arrived` means that every node has reported that the earlier moves are complete."""
         refusals, builders = list(snapshot.foreign), snapshot.builders
+        try:
+            policies = self._policies()
+        except ConfigError as error:
+            return _Decision(ChangePlan(snapshot.manifest.version, (), (str(error.problems[0]),)), {}, ())
         affected = [name for name, builder in builders.items() if is_affected(name, builder, change)]
         if not affected and not refusals:
             if builders and isinstance(change, RemoveNode):
@@ -289,7 +317,8 @@ class RingCoordinator:
                 # A partition has only one move at a time, however long ago that move began.
                 builder.hold(moves, now_s)
             try:
-                placed[name] = place(name, builder, change, now_s, usage)
+                rules = RingRules.of(name, policies)
+                placed[name] = place(name, builder, change, now_s, usage, rules, has_arrived=name in arrived)
             except ChangeRefused as error:
                 refusals += error.reasons
         notes = dict.fromkeys(note for each in placed.values() for note in each.notes)
@@ -319,6 +348,11 @@ class RingCoordinator:
         if decision.plan.refusals:
             raise ChangeRefused(*decision.plan.refusals)
         return decision
+
+    def _policies(self) -> Policies:
+        """Raises ConfigError. A directory that has only rings counts as replicated."""
+        etc = self._store.etc
+        return load_cluster(etc).policies if (etc / FILE_NAME).exists() else Policies.single()
 
     def _now_s(self) -> int:
         return self._clock.now().ticks // _TICKS_PER_S

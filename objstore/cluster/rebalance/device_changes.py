@@ -75,8 +75,13 @@ def devices_of(ring: str, builder: RingBuilder, node: NodeAddress) -> list[Devic
     ]
 
 
-def apply_to_builder(builder: RingBuilder, ring: str, change: Change, now_s: int) -> list[str]:
+def apply_to_builder(
+    builder: RingBuilder, ring: str, change: Change, now_s: int, *, has_erasure_coding: bool = False
+) -> list[str]:
     """Applies a change to a builder's devices without moving any partition, and returns notes for the operator.
+
+    has_erasure_coding: Whether the cluster has an erasure-coded policy. A working drive that is replaced then stays in
+    the rings until its data has been copied, because its fragments exist nowhere else.
 
     Raises ChangeRefused or BuilderError, after which the builder must be discarded.
     """
@@ -88,16 +93,17 @@ def apply_to_builder(builder: RingBuilder, ring: str, change: Change, now_s: int
         case Continue():
             return []
         case ReplaceDrive():
-            return _replace(builder, ring, change, found, now_s)
+            return _replace(builder, ring, change, found, now_s, keeps_old=has_erasure_coding and not change.is_lost)
         case DrainDrive() | DrainNode():
             notes = _drain(builder, found)
         case RemoveDrive() | RemoveNode():
             notes = _remove(builder, ring, change, found, now_s)
     drives_left, hosts_left = _domains(builder)
     if drives >= builder.replicas > drives_left:
+        instead = "replace the drive" if has_erasure_coding else "lower the replica count"
         raise ChangeRefused(
             f"{ring} ring: {builder.replicas:g} replicas need {math.ceil(builder.replicas)} drives, and {drives_left} "
-            "would be left; add a drive first, or lower the replica count"
+            f"would be left; add a drive first, or {instead}"
         )
     if hosts >= builder.replicas > hosts_left:
         notes.append(
@@ -136,7 +142,9 @@ def _drain(builder: RingBuilder, found: Iterable[Device]) -> list[str]:
     return [f"{name} is already drained; its remaining data continues to move" for name in drained]
 
 
-def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[Device], now_s: int) -> list[str]:
+def _replace(
+    builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[Device], now_s: int, *, keeps_old: bool
+) -> list[str]:
     name = change.node.name
     if change.drive == change.by:
         raise ChangeRefused(
@@ -145,7 +153,8 @@ def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[
         )
     if any(device.device == change.by for device in devices_of(ring, builder, change.node)):
         raise ChangeRefused(f"{name}/{change.by} is already in the rings; drain {change.drive} instead")
-    _refuse_last_copies(builder, ring, found, f"drain {change.drive} instead: objstore drive drain")
+    if not keeps_old:
+        _refuse_last_copies(builder, ring, found, f"drain {change.drive} instead: objstore drive drain")
     waiting = 0 if change.is_lost else builder.waiting_count(now_s, {device.id for device in found})
     if waiting:
         raise ChangeRefused(
@@ -153,7 +162,12 @@ def _replace(builder: RingBuilder, ring: str, change: ReplaceDrive, found: list[
             f"{math.ceil(builder.seconds_until_moves(now_s) / 60)} min, or use --lost if the drive is dead"
         )
     for device in found:
-        builder.replace_device(device.id, change.by, now_s=now_s)
+        (builder.transfer_device if keeps_old else builder.replace_device)(device.id, change.by, now_s=now_s)
+    if keeps_old:
+        return [
+            f"{name}/{change.drive} keeps serving until its data has been copied to {change.by}; when it is empty, "
+            f"run: objstore drive remove DIR {name} {change.drive}"
+        ]
     if change.is_lost:
         return []
     return [
@@ -204,15 +218,19 @@ def _refuse_not_empty(
         )
 
 
-def _refuse_last_copies(builder: RingBuilder, ring: str, found: Iterable[Device], instead: str) -> None:
-    """Raises ChangeRefused if these devices hold all replicas of any partition."""
-    leaving = {device.id for device in found}
+def partitions_below(builder: RingBuilder, needed: int, without: Iterable[Device]) -> int:
+    """Counts the partitions that have fewer than `needed` replicas on other drives than these."""
+    leaving = {device.id for device in without}
     rows = builder.rows or []
-    last = sum(
-        all(row[partition] in leaving for row in rows if partition < len(row))
+    return sum(
+        sum(row[partition] not in leaving for row in rows if partition < len(row)) < needed
         for partition in range(builder.partition_count if rows else 0)
     )
-    if last:
+
+
+def _refuse_last_copies(builder: RingBuilder, ring: str, found: Iterable[Device], instead: str) -> None:
+    """Raises ChangeRefused if these devices hold all replicas of any partition."""
+    if last := partitions_below(builder, 1, found):
         raise ChangeRefused(f"{ring} ring: {last} partitions have no replicas on any other drive; {instead}")
 
 

@@ -8,6 +8,8 @@ coordinator.py calls this module, which does no I/O, for every ring that a chang
    domain is refused.
 3. Each step moves at most one replica of a partition, and the next step waits for min_part_hours
    (ring/builder/rebalance.py).
+
+ring_rules.py has stricter rules for clusters with erasure coding.
 """
 
 from __future__ import annotations
@@ -19,9 +21,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.rebalance import device_changes
-from objstore.cluster.rebalance.changes import AddDrives, Change
+from objstore.cluster.rebalance.changes import AddDrives, Change, Continue
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import DriveMoves, DriveUsage, Place, RebalanceStep, RingMoves
+from objstore.cluster.rebalance.ring_rules import RingRules
 from objstore.ring.builder.state import BuilderError, RingBuilder
 from objstore.runtime.net.listen import format_address
 
@@ -30,6 +33,7 @@ STEPS_SHOWN = 6
 which is usually three at most."""
 _OVERLOAD_GRAIN = 1000
 """Overloads are rounded up to a tenth of a percent, because they are shown to users."""
+_REPLICATED = RingRules()
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,14 +49,60 @@ class RingPlacement:
     notes: tuple[str, ...]
 
 
-def place(ring: str, builder: RingBuilder, change: Change, now_s: int, usage: DriveUsage) -> RingPlacement:
-    """Plans a change of one ring without modifying `builder`. The result is deterministic. Raises ChangeRefused."""
+def place(
+    ring: str,
+    builder: RingBuilder,
+    change: Change,
+    now_s: int,
+    usage: DriveUsage,
+    rules: RingRules = _REPLICATED,
+    *,
+    has_arrived: bool = False,
+) -> RingPlacement:
+    """Plans a change of one ring without modifying `builder`. The result is deterministic. Raises ChangeRefused.
+
+    has_arrived: Whether the ring's earlier moves end with this change.
+    """
     changed = copy.deepcopy(builder)
     try:
-        notes = device_changes.apply_to_builder(changed, ring, change, now_s)
-        return _Trial(ring, builder, changed, notes, now_s, usage).best(is_growing=isinstance(change, AddDrives))
+        notes = device_changes.apply_to_builder(
+            changed, ring, change, now_s, has_erasure_coding=rules.has_erasure_coding
+        )
+        if not rules.is_strict:
+            return _Trial(ring, builder, changed, notes, now_s, usage).best(is_growing=isinstance(change, AddDrives))
+        notes += [f"{ring} ring: {note}" for note in rules.prepare_step(changed, may_grow=has_arrived)]
+        notes += _check_strict_rules(ring, builder, changed, change, rules)
+        return _placed(ring, builder, changed, now_s, usage, notes, rules)
     except BuilderError as error:
         raise ChangeRefused(f"{ring} ring: {error}") from None
+
+
+def _check_strict_rules(
+    ring: str, before: RingBuilder, changed: RingBuilder, change: Change, rules: RingRules
+) -> list[str]:
+    """Raises ChangeRefused if a ring would not keep what its policy states. Returns notes for the operator.
+
+    The removal of a dead drive is never refused for lost tolerance, because it only restores redundancy.
+    """
+    if rules.scheme is not None and changed.replicas != rules.scheme.fragment_count:
+        raise ChangeRefused(
+            f"{ring} ring: it has {changed.replicas:g} replicas, but {rules.scheme} needs one for each of its "
+            f"{rules.scheme.fragment_count} fragments; run: objstore-ring-builder {ring}.builder set_replicas"
+        )
+    is_lost = getattr(change, "is_lost", False)
+    if rules.scheme is not None and is_lost:
+        dead, needed = device_changes.affected_devices(ring, before, change), rules.scheme.data_fragments
+        if count := device_changes.partitions_below(before, needed, dead):
+            raise ChangeRefused(
+                f"{ring} ring: {count} partitions have fewer than {needed} fragments on other drives; removing these "
+                f"drives loses that data, and is only possible by hand: objstore-ring-builder {ring}.builder remove"
+            )
+    changed.plan()  # This refuses a ring without weights.
+    loss = "" if isinstance(change, Continue) else rules.lost_tolerance(before, changed)
+    if loss and not is_lost:
+        instead = "use a lower weight or an existing zone" if isinstance(change, AddDrives) else "add a node first"
+        raise ChangeRefused(f"{ring} ring: {loss}; {instead}")
+    return [f"{ring} ring: {loss}, until a node is added"] if loss else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,15 +166,21 @@ class _Trial:
 
 
 def _placed(
-    ring: str, before: RingBuilder, changed: RingBuilder, now_s: int, usage: DriveUsage, notes: list[str]
+    ring: str,
+    before: RingBuilder,
+    changed: RingBuilder,
+    now_s: int,
+    usage: DriveUsage,
+    notes: list[str],
+    rules: RingRules = _REPLICATED,
 ) -> RingPlacement:
     seed = f"{ring} {changed.version}"
-    changed.rebalance(now_s=now_s, seed=seed)
+    changed.rebalance(now_s=now_s, seed=seed, is_strict=rules.is_strict)
     first = RebalanceStep(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
     last = copy.deepcopy(changed)
-    found, is_more = _following(last, first, now_s, seed)
+    found, is_more = _following(last, first, now_s, seed, rules)
     moves = RingMoves(ring, found, is_more, usage.partition_bytes.get(ring), _drive_moves(before, last))
-    together = 0 if is_more else _newly_colocated(before, last)
+    together = 0 if is_more or rules.is_strict else _newly_colocated(before, last)
     if together:
         raise ChangeRefused(
             f"{ring} ring: {together} replicas would share a failure domain with another replica of their partition, "
@@ -138,13 +194,13 @@ def _placed(
 
 
 def _following(
-    builder: RingBuilder, first: RebalanceStep, now_s: int, seed: str
+    builder: RingBuilder, first: RebalanceStep, now_s: int, seed: str, rules: RingRules
 ) -> tuple[tuple[RebalanceStep, ...], bool]:
     """Returns the first and the following steps, and whether there are more than STEPS_SHOWN. Rebalances `builder` as
     if the time had passed."""
     found = [first]
     while len(found) <= STEPS_SHOWN:
-        wait_s, moved = _next_step(builder, now_s, seed)
+        wait_s, moved = _next_step(builder, now_s, seed, rules)
         if not moved:
             return tuple(found), False
         now_s += wait_s
@@ -152,13 +208,15 @@ def _following(
     return tuple(found[:STEPS_SHOWN]), True
 
 
-def _next_step(builder: RingBuilder, now_s: int, seed: str) -> tuple[int, int]:
+def _next_step(builder: RingBuilder, now_s: int, seed: str, rules: RingRules) -> tuple[int, int]:
     """Returns the seconds to wait and the number of replicas that move then.
 
     A replica that shares a host with another need not wait, so a rebalance without delay is tried first.
     """
-    for wait_s in sorted({0, builder.seconds_until_moves(now_s)}):
-        report = builder.rebalance(now_s=now_s + wait_s, seed=seed)
+    rules.prepare_step(builder, may_grow=True)
+    due_s = builder.seconds_until_moves(now_s)
+    for wait_s in [due_s] if rules.is_strict else sorted({0, due_s}):
+        report = builder.rebalance(now_s=now_s + wait_s, seed=seed, is_strict=rules.is_strict)
         if report.changed_partitions:
             return wait_s, report.moved_count + report.placed_count
     return 0, 0

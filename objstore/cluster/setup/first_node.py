@@ -92,7 +92,7 @@ def initialise(directory: ClusterDirectory, plan: InitPlan, node: FirstNode, fs:
         me = cluster.holding
         weights = drive_weights.weights_of(node.drives.paths, node.weight)
         new = NewNode(me.name, me.zone_number, me.ip, me.ports["object"], node.drives.names, weights)
-        write_rings(draft, plan, [new])
+        write_rings(draft, plan, [new], may_grow=True)
         members.write(draft, cluster, fs)
         join_token = token.new(identity.fingerprint, format_address((node.ip, node.agent_port)))
         TokenStore(draft, fs).add(join_token, int(time.time()))

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from objstore.cluster.directory import STORAGE_KINDS
 from objstore.cluster.local.engine_settings import EngineStage
+from objstore.cluster.local.policy_settings import erasure_lines
 from objstore.config.factories import DAEMON_GROUP, installed
 from objstore.config.filters import default_pipeline, filters_of
 from objstore.core.policy import ErasureScheme
@@ -35,15 +36,6 @@ _POLICY = """
 [storage-policy:{index}]
 name = {name}
 default = {default}
-"""
-
-_ERASURE = """\
-# Never change the scheme, because stored objects could no longer be read.
-policy_type = erasure_coding
-ec_type = {scheme.ec_type}
-ec_num_data_fragments = {scheme.data_fragments}
-ec_num_parity_fragments = {scheme.parity_fragments}
-ec_object_segment_size = {scheme.segment_size}
 """
 
 _PROXY_CONF = """\
@@ -159,7 +151,7 @@ def swift_conf(
     text = _SWIFT_CONF.format(pointer=_pointer("swift"), prefix=prefix, suffix=suffix)
     for index, name in enumerate(policy_names):
         text += _POLICY.format(index=index, name=name, default="yes" if index == 0 else "no")
-        text += _ERASURE.format(scheme=schemes[index]) if schemes and schemes[index] else ""
+        text += erasure_lines(schemes[index]) if schemes else ""
         text += EngineStage(engines[index]).lines() if engines else ""
     return text + _OWN.format(traffic="encrypted" if encrypts_traffic else "authenticated")
 

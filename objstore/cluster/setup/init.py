@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from objstore.cluster.directory import DEVICE, STORAGE_KINDS, ClusterDirectory
+from objstore.cluster.policies.advice import refusal_with_advice
 from objstore.cluster.setup import drive_weights, ini_templates, new_rings, port_blocks
 from objstore.cluster.setup.ini_templates import Admin
 from objstore.cluster.setup.new_rings import NewNode, RingPlan
@@ -25,7 +26,9 @@ from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import DEFAULT, read_ini
 from objstore.config.server import ServerSettings
+from objstore.consistency.fault_tolerance import database_replicas_for
 from objstore.core.policy import PACKED_ENGINE, ErasureScheme
+from objstore.erasure.library import unavailable_reason
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.listen import format_address, is_free, listen
 
@@ -148,12 +151,14 @@ def check_directory(root: Path, fs: Fs) -> None:
 
 
 def check_plan(plan: InitPlan) -> None:
-    """Raises InitError if a number in the plan is out of range or the proxy's port is unavailable."""
+    """Raises InitError if a number in the plan is out of range, or if a code or the proxy's port is unavailable."""
     if not 1 <= plan.nodes <= 1000:
         raise InitError(f"--nodes {plan.nodes}: expected 1 to 1000")
     for policy in plan.all_policies:
         if not 1 <= policy.replicas <= 100:
             raise InitError(f"replicas {policy.replicas:g} of policy {policy.name!r}: expected 1 to 100")
+        if policy.erasure is not None and (reason := unavailable_reason(policy.erasure)):
+            raise InitError(f"policy {policy.name}: {reason}")
     if not 0 < plan.part_power <= 24:
         raise InitError(f"--part-power {plan.part_power}: expected 1 to 24")
     for option, port in (("--port", plan.port), ("--node-port", plan.base_port)):
@@ -263,10 +268,20 @@ def _write_node(etc: Path, node: NewNode, rsync: str) -> None:
         write_new(etc / node.name / f"{kind}-server.conf", text, 0o644)
 
 
-def write_rings(etc: Path, plan: InitPlan, nodes: Sequence[NewNode]) -> None:
-    """Writes the builders and rings for accounts, containers and the objects of every policy."""
-    new_rings.write(etc, "account", "account", RingPlan(plan.replicas, plan.part_power), nodes)
-    new_rings.write(etc, "container", "container", RingPlan(plan.replicas, plan.part_power), nodes)
+def write_rings(etc: Path, plan: InitPlan, nodes: Sequence[NewNode], *, may_grow: bool = False) -> None:
+    """Writes the builders and rings for accounts, containers and the objects of every policy.
+
+    may_grow: Whether other nodes can join later.
+    Raises InitError if the drives do not suit the scheme of a policy.
+    """
+    devices = new_rings.devices_of(nodes, "object")
+    for policy in plan.all_policies:
+        if policy.erasure and (refusal := refusal_with_advice(policy.erasure, devices)):
+            later = "; after more nodes have joined, use: objstore policy add" if may_grow else ""
+            raise InitError(f"policy {policy.name}: {refusal}{later}")
+    replicas = max(plan.replicas, database_replicas_for(policy.erasure for policy in plan.all_policies))
+    for kind in ("account", "container"):
+        new_rings.write(etc, kind, kind, RingPlan(replicas, plan.part_power), nodes)
     for index, policy in enumerate(plan.all_policies):
         name = "object" if index == 0 else f"object-{index}"
         new_rings.write(etc, name, "object", RingPlan(policy.replicas, plan.part_power), nodes)

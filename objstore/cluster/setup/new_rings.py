@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from objstore.cluster.directory import STORAGE_KINDS
+from objstore.cluster.policies.layout import spreading_overload
 from objstore.ring.builder.file import save_builder
 from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.builder.state import RingBuilder
 from objstore.ring.formats.ring_file import save
+from objstore.ring.model import Device
 
 WEIGHT = 100.0
 """The weight of a drive for which no other weight is given."""
@@ -49,16 +50,30 @@ def write(directory: Path, name: str, kind: str, plan: RingPlan, nodes: Sequence
 
     Raises BuilderError if the ring cannot be built.
     """
+    builder = first_builder(name, plan, devices_of(nodes, kind))
+    save_builder(builder, directory / f"{name}.builder")
+    save(builder.to_ring(), directory / f"{name}.ring.gz")
+
+
+def devices_of(nodes: Sequence[NewNode], kind: str) -> list[Device]:
+    """Returns the drives of the nodes, with the ports of the servers of this `kind`."""
+    drives = [
+        NewDevice(node.zone, node.ip, node.port(kind), device, node.weights.get(device, WEIGHT), region=1)
+        for node in nodes
+        for device in node.devices
+    ]
+    return [drive.with_id(number) for number, drive in enumerate(drives)]
+
+
+def first_builder(name: str, plan: RingPlan, devices: Sequence[Device]) -> RingBuilder:
+    """Returns the rebalanced builder of a ring that holds no data yet. Raises BuilderError."""
     builder = RingBuilder.create(plan.part_power, plan.replicas, _MIN_PART_HOURS)
-    for node in nodes:
-        for device in node.devices:
-            weight = node.weights.get(device, WEIGHT)
-            builder.add_device(NewDevice(node.zone, node.ip, node.port(kind), device, weight, region=1))
-    if len(nodes) > 1:
+    for device in devices:
+        builder.add_device(NewDevice(**asdict(device)))
+    if len({device.machine for device in devices}) > 1:
         # Replicas stay on different nodes even if the nodes differ in size.
-        builder.set_overload(math.ceil(builder.plan().required_overload * 1000 - 1e-6) / 1000)
+        builder.set_overload(spreading_overload(devices, plan.replicas))
     builder.rebalance(now_s=int(time.time()), seed=name)
     # No data has moved yet, so the first change need not wait.
     builder.pretend_min_part_hours_passed()
-    save_builder(builder, directory / f"{name}.builder")
-    save(builder.to_ring(), directory / f"{name}.ring.gz")
+    return builder

@@ -1,0 +1,46 @@
+"""A storage policy as the operator specifies it: NAME[:SCHEME[:ENGINE]], such as gold:3 or cold:4+2:files. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from objstore.cluster.policies.guarantees import Scheme, scheme_text
+from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
+
+_FRAGMENTS = re.compile(r"([0-9]{1,3})\+([0-9]{1,3})")
+
+
+class PolicyDefinition(NamedTuple):
+    """`scheme` is None and `engine` is "" where the operator has left the choice to the cluster."""
+
+    name: str
+    scheme: Scheme | None = None
+    engine: str = ""
+
+    @classmethod
+    def parse(cls, text: str) -> PolicyDefinition:
+        """Raises ValueError with a message that begins with the text. The name is checked when swift.conf is read."""
+        name, has_scheme, rest = text.partition(":")
+        scheme, has_engine, engine = rest.partition(":")
+        try:
+            if has_engine and engine not in OFFERED_ENGINES:
+                raise ValueError(f"expected one of the engines {', '.join(OFFERED_ENGINES)}")
+            return cls(name, parse_scheme(scheme) if has_scheme else None, engine)
+        except ValueError as error:
+            raise ValueError(f"{text}: {error}") from None
+
+    def __str__(self) -> str:
+        return ":".join(filter(None, (self.name, "" if self.scheme is None else scheme_text(self.scheme), self.engine)))
+
+
+def parse_scheme(text: str) -> Scheme:
+    """Parses "4+2" or a number of replicas. Raises ValueError."""
+    if counts := _FRAGMENTS.fullmatch(text):
+        return ErasureScheme(int(counts[1]), int(counts[2]))
+    try:
+        return float(text)
+    except ValueError:
+        raise ValueError(
+            "expected a number of replicas, such as 3, or data and parity fragments, such as 4+2"
+        ) from None

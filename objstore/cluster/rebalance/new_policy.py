@@ -1,0 +1,88 @@
+"""The ring coordinator's part in adding a storage policy: it assigns the index and builds the ring.
+
+The policy enters the coordinator's own swift.conf as pending. A repeated request finds it there by name, so it creates
+no second ring. admin/policies.py then introduces the policy on every node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import count
+from pathlib import Path
+
+from objstore.cluster.local import policy_settings
+from objstore.cluster.local.engine_settings import swift_conf_lock
+from objstore.cluster.local.policy_state import PolicyRefused, new_policy, same_policy
+from objstore.cluster.local.traffic_settings import replace_swift_conf
+from objstore.cluster.policies.advice import refusal_with_advice
+from objstore.cluster.policies.definition import PolicyDefinition
+from objstore.cluster.policies.guarantees import erasure_of, ring_replicas
+from objstore.cluster.rebalance.coordinator import RingCoordinator
+from objstore.cluster.setup.new_rings import RingPlan, first_builder
+from objstore.config.cluster import load_cluster
+from objstore.core.policy import LEGACY_NAME, POLICY_NAME, Policies, Policy, policy_directory
+from objstore.ring.formats.ring_file import load
+from objstore.ring.model import Device, Ring
+from objstore.runtime.disk.fs import Fs
+
+
+def create_policy(etc: Path, coordinator: RingCoordinator, wanted: PolicyDefinition, fs: Fs) -> int:
+    """Creates a policy's ring and its pending section unless they exist, and returns its index.
+
+    Raises PolicyRefused, ConfigError, and the errors of RingCoordinator.
+    """
+    with swift_conf_lock(etc, fs):
+        known = load_cluster(etc).policies
+        policy = checked_policy(etc, known, wanted)
+        if known.by_index(policy.index) is None:
+            assert wanted.scheme is not None, "checked"
+            model = model_ring(etc, known)
+            plan = RingPlan(ring_replicas(wanted.scheme), model.part_power)
+            # The ring comes first, because a node does not start with a policy that has none.
+            coordinator.add_ring(policy.ring_name, first_builder(policy.ring_name, plan, weighted_devices(model)))
+            text = policy_settings.with_pending_policy(policy_settings.read_text(etc), known, policy)
+            replace_swift_conf(etc, text, fs)
+        coordinator.schedule_database_growth()
+        return policy.index
+
+
+def checked_policy(etc: Path, known: Policies, wanted: PolicyDefinition) -> Policy:
+    """Returns the policy that exists with this definition, or the one that would be added.
+
+    Raises PolicyRefused or RingFileError.
+    """
+    if not POLICY_NAME.fullmatch(wanted.name) or wanted.name.lower() == LEGACY_NAME.lower():
+        raise PolicyRefused(f"{wanted.name!r:.80}: expected a name of letters, digits and dashes, except {LEGACY_NAME}")
+    if wanted.scheme is None:
+        raise PolicyRefused(f"{wanted.name}: expected a scheme, as in {wanted.name}:4+2 or {wanted.name}:3")
+    engine = wanted.engine or known.default.convert_to or known.default.engine
+    scheme, replicas = erasure_of(wanted.scheme), ring_replicas(wanted.scheme)
+    policy = new_policy(_free_index(etc, known), wanted.name, scheme, engine)
+    if (own := same_policy(known, policy)) is not None:
+        found = load(etc / f"{own.ring_name}.ring.gz").replica_count
+        if abs(found - replicas) > 0.01 or wanted.engine not in ("", own.engine):
+            raise PolicyRefused(
+                f"the policy {own.name} exists with other replicas or another engine; choose another name"
+            )
+        return own
+    devices = weighted_devices(model_ring(etc, known))
+    if scheme is not None and (refusal := refusal_with_advice(scheme, devices)):
+        raise PolicyRefused(refusal)
+    if not 1 <= replicas <= len(devices):
+        raise PolicyRefused(f"{replicas:g} replicas: expected 1 to {len(devices)}, the number of drives")
+    return policy
+
+
+def model_ring(etc: Path, known: Policies) -> Ring:
+    """Returns the ring whose drives and partition power a new policy gets. Raises RingFileError."""
+    return load(etc / f"{known.default.ring_name}.ring.gz")
+
+
+def weighted_devices(ring: Ring) -> Sequence[Device]:
+    return [device for device in ring.devices if device is not None and device.weight > 0]
+
+
+def _free_index(etc: Path, known: Policies) -> int:
+    """Returns the next index. A ring without a policy may belong to data on the drives, so its index is skipped."""
+    later = count(max(policy.index for policy in known) + 1)
+    return next(index for index in later if not any(etc.glob(f"{policy_directory('object', index)}.*")))

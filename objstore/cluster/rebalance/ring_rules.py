@@ -1,0 +1,98 @@
+"""The additional rules for the rings of a cluster that has an erasure-coded policy. This module does no I/O.
+
+They apply to the ring of such a policy, and to the account and container rings, which must tolerate as much:
+
+- The slots of a partition are spread over as many nodes as possible, whatever the weights.
+- A planned change never lowers the number of failed nodes that the ring tolerates.
+- Only one slot of a partition moves at a time, without the exception for replicas that share a node.
+- The databases gain one replica in each automatic step until they have enough. A quorum of r+1 replicas then never
+  needs more than the r that are in sync, and it intersects every quorum of the previous ring.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from objstore.cluster.policies.layout import predicted_layout, spreading_overload
+from objstore.cluster.rebalance.device_changes import kind_of
+from objstore.consistency.fault_tolerance import (
+    FailureCounts,
+    database_replicas_for,
+    database_tolerance,
+    object_tolerance,
+    slots_per_node,
+)
+from objstore.core.policy import ErasureScheme, Policies
+from objstore.ring.builder.state import RingBuilder
+
+_REQUESTS = {"writes": "writes would continue", "reads": "reads would continue", "data": "data would survive"}
+
+
+@dataclass(frozen=True, slots=True)
+class RingRules:
+    """The rules of one ring. The defaults are those of a cluster without erasure coding.
+
+    scheme: The scheme, if this is the ring of an erasure-coded policy.
+    database_replicas: The replicas that the ring needs, if it is the account or container ring of such a cluster.
+    has_erasure_coding: Whether the cluster has an erasure-coded policy.
+    """
+
+    scheme: ErasureScheme | None = None
+    database_replicas: int = 0
+    has_erasure_coding: bool = False
+
+    @classmethod
+    def of(cls, ring: str, policies: Policies) -> RingRules:
+        needed = database_replicas_for(policy.erasure for policy in policies)
+        if kind_of(ring) != "object":
+            return cls(None, needed, bool(needed))
+        return cls(next((policy.erasure for policy in policies if policy.ring_name == ring), None), 0, bool(needed))
+
+    @property
+    def is_strict(self) -> bool:
+        """Whether the rules of this module apply to the ring."""
+        return self.scheme is not None or self.database_replicas > 0
+
+    def lacks_replica(self, builder: RingBuilder) -> bool:
+        """Returns whether a database ring needs another replica and has the drives for it."""
+        drives = sum(device.weight > 0 for device in builder.live_devices())
+        return builder.replicas < self.database_replicas and int(builder.replicas) < drives
+
+    def prepare_step(self, builder: RingBuilder, *, may_grow: bool) -> list[str]:
+        """Changes a builder's settings for its next rebalance, and returns notes for the operator.
+
+        may_grow: Whether all earlier moves are complete, so that a replica may be added.
+        """
+        if not self.is_strict:
+            return []
+        notes = []
+        if may_grow and self.lacks_replica(builder):
+            builder.set_replicas(int(builder.replicas) + 1)
+            notes.append(f"the replica count becomes {builder.replicas:g}, to tolerate as much as erasure coding")
+        if not builder.min_part_hours:
+            builder.set_min_part_hours(1)
+        devices = [device for device in builder.live_devices() if device.weight > 0]
+        overload = spreading_overload(devices, builder.replicas, builder.overload) if devices else builder.overload
+        if overload != builder.overload:
+            builder.set_overload(overload)
+            notes.append(f"overload becomes {overload:.1%}, to spread each partition over as many nodes as possible")
+        return notes
+
+    def lost_tolerance(self, before: RingBuilder, changed: RingBuilder) -> str:
+        """Describes how the placement on which `changed` converges tolerates fewer failed nodes, or returns ""."""
+        if not self.is_strict or before.rows is None:
+            return ""
+        most = predicted_layout(changed.live_devices(), changed.replicas, changed.overload).slots_per_node
+        old = self._tolerance(before).in_nodes(slots_per_node(before.rows, before.devices))._asdict()
+        new = self._tolerance(changed).in_nodes(most)._asdict()
+        for field, text in _REQUESTS.items():
+            if new[field] < old[field]:
+                slots = "fragments of an object" if self.scheme else "replicas of a database"
+                effect = f"{text} with {new[field]} failed nodes instead of {old[field]}"
+                return f"a node would hold {most} {slots}, so {effect}"
+        return ""
+
+    def _tolerance(self, builder: RingBuilder) -> FailureCounts:
+        if self.scheme is not None:
+            return object_tolerance(int(builder.replicas), self.scheme)
+        return database_tolerance(int(builder.replicas), has_erasure_coding=True)

@@ -1,0 +1,105 @@
+"""How many failures the data of a ring tolerates, in drives and in nodes. Pure.
+
+A partition has `count` replica slots on different drives. With erasure coding, each slot holds one fragment.
+
+    slots needed         to restore    to read     to write
+    replicas             1             majority    majority      without strong consistency: 1, 1 and half
+    k+m fragments        k             k           k+1
+    databases            1             majority    majority      with an erasure-coded policy, half suffice to read
+
+The figures apply to data that has reached all its slots. A write that was acknowledged while a drive was down tolerates
+one failure fewer until it has been repaired.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from typing import NamedTuple
+
+from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
+from objstore.core.policy import ErasureScheme
+from objstore.ring.model import Device, Ring, Row
+
+_PARTITIONS_EXAMINED = 1 << 16
+"""In a ring with more partitions, only every n-th is examined, so that the result takes well under a second."""
+
+
+class FailureCounts(NamedTuple):
+    """The numbers of failures after which data still exists, can be read, and can be written.
+
+    A negative number means that more than the tolerated failures have already happened.
+    """
+
+    data: int
+    reads: int
+    writes: int
+
+    def after(self, failures: int) -> FailureCounts:
+        return FailureCounts(*(count - failures for count in self))
+
+    def in_nodes(self, slots_per_node: int) -> FailureCounts:
+        """Converts drives to nodes, each of which holds at most this many slots of a partition."""
+        return FailureCounts(*(count // slots_per_node for count in self))
+
+
+def weakest(counts: Iterable[FailureCounts]) -> FailureCounts:
+    """Returns the tolerance of requests that depend on several rings."""
+    return FailureCounts(*map(min, zip(*counts, strict=True)))
+
+
+def object_tolerance(slot_count: int, scheme: ErasureScheme | None, *, is_strong: bool = True) -> FailureCounts:
+    """Returns the failed drives that the objects of a partition tolerate."""
+    if scheme is not None:
+        needed = scheme.data_fragments, fragment_read_quorum(scheme), fragment_write_quorum(scheme)
+        return FailureCounts(*(slot_count - count for count in needed))
+    writes = slot_count - required_replicas(slot_count, is_strong=is_strong)
+    return FailureCounts(slot_count - 1, writes if is_strong else slot_count - 1, writes)
+
+
+def database_tolerance(slot_count: int, *, has_erasure_coding: bool, is_strong: bool = True) -> FailureCounts:
+    """Returns the failed drives that an account or a container tolerates."""
+    found = object_tolerance(slot_count, None, is_strong=is_strong)
+    return found._replace(reads=slot_count - quorum_size(slot_count)) if has_erasure_coding and is_strong else found
+
+
+def database_replicas_for(schemes: Iterable[ErasureScheme | None]) -> int:
+    """Returns the fewest database replicas that tolerate as many failures as these schemes, or 0 without a scheme.
+
+    Of 2m replicas, half are left after m failures and a majority after m-1. A scheme with m above k itself needs half
+    of its k+m drives, so that number suffices for it.
+    """
+    return max((min(2 * each.parity_fragments, each.fragment_count) for each in schemes if each is not None), default=0)
+
+
+def slots_per_node(rows: Sequence[Row[int]], devices: Sequence[Device | None]) -> int:
+    """Returns the largest number of replica slots of one partition that are on one node."""
+    nodes: dict[object, int] = {}
+    node_of = [-1 if device is None else nodes.setdefault(device.machine, len(nodes)) for device in devices]
+    most = 1
+    for placement in _placements(rows, node_of):
+        if len(set(placement)) < len(placement):
+            most = max(most, *Counter(placement).values())
+    return most
+
+
+def fewest_available(ring: Ring, unavailable: Collection[int]) -> int:
+    """Returns the fewest drives that any partition has left without the drives that have these IDs.
+
+    The slot of a moving replica needs both its source and its destination (joint_quorum.py).
+    """
+    gone = frozenset(unavailable)
+    fewest = min(len(set(drives) - gone) for drives in _placements(ring.rows, range(len(ring.devices))))
+    for partition, move in ring.moves.items() if gone else ():
+        if move.source in gone:
+            drives = {row[partition] for row in ring.rows if partition < len(row)}
+            fewest = min(fewest, len(drives - gone - {move.destination}))
+    return fewest
+
+
+def _placements(rows: Sequence[Row[int]], label_of: Sequence[int]) -> set[tuple[int, ...]]:
+    """Returns the distinct placements of the partitions, with the label of each drive in place of its ID."""
+    step = max(1, len(rows[0]) // _PARTITIONS_EXAMINED)
+    labels = [list(map(label_of.__getitem__, row[::step])) for row in rows]
+    last = len(labels[-1])  # The last row may be shorter than the others.
+    return {*zip(*labels, strict=False), *zip(*(row[last:] for row in labels[:-1]), strict=True)}
