@@ -143,6 +143,7 @@ class Supervisor:
         """
         current.raise_descriptor_limit()
         current.use_one_heap()
+        current.keep_large_blocks()
         programs = list(self._plan())
         self._bind(programs)
         if self._options.user:
