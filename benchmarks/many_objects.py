@@ -1,7 +1,7 @@
 """Measures a four-node cluster that holds many small objects. It is filled directly on disk (fill.py).
 
     python -m benchmarks.many_objects rebuild writes loss
-    python -m benchmarks.many_objects restart idle --objects 1000000 --bytes 16
+    python -m benchmarks.many_objects restart idle requests --objects 1000000 --bytes 16
     python -m benchmarks.many_objects loss --engine files --bytes 16
 
 rebuild: Empties a drive, and measures the time until it has every object and is in sync again. The replicators run
@@ -11,6 +11,9 @@ restart: Measures the time from the start of the cluster until an object has bee
 stop and after SIGKILL.
 
 idle: Measures the CPU time of all processes, including the auditors, while no client sends a request.
+
+requests: Measures the CPU time of all processes for each PUT, GET, HEAD and DELETE, through the Swift API. Reads and
+deletions go to scattered objects of the fill. Compare the figures of two values of --objects.
 
 writes: Measures the CPU time that replication adds to a stream of small PUTs, and counts the objects that it sends.
 
@@ -24,6 +27,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import random
 import re
 import shutil
 import signal
@@ -59,6 +63,7 @@ RESTORED_S = 70.0
 """One pass of the node that has lost the replica notices that, and one pass of another node restores it."""
 INTERVAL_S = 30.0
 _OBJECTS_PER_CONTAINER = 100_000
+_REQUESTS = 15_000
 _PATIENCE_S = 900.0
 _SENT = re.compile(r"pass ended daemon=object-replicator .* objects=(\d+)")
 
@@ -120,6 +125,21 @@ class Bench:
         percent = sum(shares.values())
         self._show(f"idle: {percent:.2f} % of a core (budget {IDLE_PERCENT:g}): {_listed(shares)}")
         return percent < IDLE_PERCENT
+
+    def requests(self) -> bool:
+        contents, costs = self.contents, {}
+        chosen = random.sample(range(contents.objects), min(contents.objects, _REQUESTS))
+        paths = [f"/v1/{ACCOUNT}/{container_name(each % contents.containers)}/o{each:08d}" for each in chosen]
+        with self._running():
+            self._wait_for_passes(1)
+            headers = (("Host", "localhost"), ("X-Auth-Token", self.cluster.token()))
+            # The PUTs restore what the DELETEs have removed, so the cluster can be used again.
+            for method in ("GET", "HEAD", "DELETE", "PUT"):
+                before_s, body = self._used_s(), contents.body if method == "PUT" else b""
+                load.run(load.Small(self.cluster.address, method, paths, headers, body, time_limit_s=_PATIENCE_S))
+                costs[method] = (self._used_s() - before_s) / len(paths) * 1e3
+        self._show(f"requests: CPU-ms each: {_listed(costs)}")
+        return True
 
     def writes(self) -> bool:
         # The servers' share can only be told from that of the PUTs in a pass that runs after the stream has ended.
@@ -243,7 +263,7 @@ def _listed(by_name: dict[str, float]) -> str:
 
 
 MEASUREMENTS: dict[str, Callable[[Bench], bool]] = {
-    each.__name__: each for each in (Bench.rebuild, Bench.restart, Bench.idle, Bench.writes, Bench.loss)
+    each.__name__: each for each in (Bench.rebuild, Bench.restart, Bench.idle, Bench.requests, Bench.writes, Bench.loss)
 }
 
 
