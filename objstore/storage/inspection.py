@@ -15,8 +15,8 @@ from typing import Protocol
 
 from objstore.core.timestamp import Timestamp
 from objstore.storage.files.inspection import FileInspector
-from objstore.storage.packed.inspection import COPY_SUFFIX, PackedInspector
-from objstore.storage.stored_file import PackedRecord, StoredFile
+from objstore.storage.packed.inspection import PackedInspector
+from objstore.storage.stored_file import COPY_SUFFIX, PackedRecord, StoredFile
 
 
 class FormatInspector(Protocol):

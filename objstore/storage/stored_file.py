@@ -6,6 +6,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+COPY_SUFFIX = ".record"
+"""Follows the name of a packed record that was copied to the quarantine."""
+
 
 class StoredFile(NamedTuple):
     """One PUT, POST or DELETE as it is stored. Nothing in it has been verified.

@@ -14,11 +14,11 @@ POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(1, "tin")])
 UNPACED = {"files_per_second": "0", "bytes_per_second": "0", "zero_byte_files_per_second": "1000000"}
 
 
-def make_auditor(root, clock, fs=None, watchers=(), engine="files", **settings):
+def make_auditor(root, clock, fs=None, watchers=(), engine="files", policies=POLICIES, **settings):
     found, problems = ObjectAuditorSettings.from_pairs(UNPACED | settings)
     assert not problems
     devices = Devices(root, mount_check=False)
-    policies = Policies(replace(policy, engine=engine) for policy in POLICIES)
+    policies = Policies(replace(policy, engine=engine) for policy in policies)
     return ObjectAuditor(
         found, devices, policies, SECRETS, clock, fs=fs, watchers=watchers, shuffle=list.sort, part_power=lambda _: 0
     )

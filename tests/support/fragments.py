@@ -1,12 +1,14 @@
-"""Fragments for the tests of engines and of the object server. Their bodies are not real archives."""
+"""Fragments for the tests of engines and of the object server."""
 
 from __future__ import annotations
 
 import hashlib
+from dataclasses import replace
 from pathlib import Path
 
 from objstore.core.policy import ERASURE_CODING, FILE_ENGINE, ErasureScheme, Policies, Policy
 from objstore.core.timestamp import Timestamp
+from objstore.erasure.encoder import encode_whole
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.green_fs import GreenFs
@@ -15,7 +17,7 @@ from objstore.storage.engine import Absent, Batch, Engine
 from objstore.storage.engines import EngineContext, engines_for
 from objstore.storage.fragments import Wanted
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import Fragment, fragment_headers
+from objstore.wire.fragments import SEGMENT_SIZE, Fragment, fragment_headers
 from tests.support.clock import SimClock
 from tests.support.object_server import SECRETS, ObjectNode
 
@@ -54,14 +56,25 @@ def archive_of(engine: Engine, address: ObjectAddress, wanted: Wanted = None) ->
         return stored.body.pread(stored.size, 0)
 
 
+def erasure_policies(engine_name: str = FILE_ENGINE) -> Policies:
+    coded = Policy(POLICY_INDEX, "cold", policy_type=ERASURE_CODING, engine=engine_name, erasure=SCHEME)
+    return Policies([Policy(0, "gold", is_default=True), coded])
+
+
+def real_archive(content: bytes, index: int, segment_size: int = 1000) -> tuple[bytes, dict[str, str]]:
+    """Returns an archive that the encoder has made, and its metadata."""
+    etag = hashlib.md5(content).hexdigest()
+    archive = encode_whole(replace(SCHEME, segment_size=segment_size), content, etag)[index]
+    return archive, fragment_metadata(index, content) | {SEGMENT_SIZE: str(segment_size)}
+
+
 class ErasureNode(ObjectNode):
     engine: Engine
 
 
 def erasure_node(root: Path, engine_name: str = FILE_ENGINE, *, part_power: int = 0) -> ErasureNode:
     """Returns an object server whose policy 1 has the scheme 2+2."""
-    coded = Policy(POLICY_INDEX, "cold", policy_type=ERASURE_CODING, engine=engine_name, erasure=SCHEME)
-    policies, clock = Policies([Policy(0, "gold", is_default=True), coded]), SimClock(1_795_238_400.0)
+    policies, clock = erasure_policies(engine_name), SimClock(1_795_238_400.0)
     context = EngineContext(
         Devices(root, mount_check=False), SECRETS, clock, GreenFs(), part_power=lambda _: part_power
     )

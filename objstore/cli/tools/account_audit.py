@@ -29,10 +29,13 @@ from objstore.core.policy import policy_directory
 from objstore.http.client.api import ConnectionPool, PeerError
 from objstore.http.client.peer_identity import calling_as
 from objstore.http.status import HTTPStatus
+from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.container_update import ROW_ETAG
+from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG
+from objstore.wire.header_values import count
 from objstore.wire.object_change import REPLICATION
 from objstore.wire.request import POLICY_INDEX, of_policy
 
@@ -114,13 +117,16 @@ class AccountAudit:
         """Audits one object. `listed` holds the ETags that the container listings report for it."""
         self.checked["objects"] += 1
         found = self.survey.found(names, self.survey.request_all(names, "HEAD", policy_index=policy_index))
-        etags = {_bare_etag(reply.headers.get("etag", "")) for reply in found}
+        etags = {_bare_etag(reply.headers.get(OBJECT_ETAG) or reply.headers.get("etag", "")) for reply in found}
         if len(etags) > 1:
             self.survey.note(names, None, f"the replicas have different ETags: {', '.join(sorted(etags))}")
         elif etags and len(listed) == 1 and not etags & {_bare_etag(each) for each in listed}:
             # A manifest is listed with the ETag of its contents.
             if not any(ROW_ETAG in reply.headers for reply in found):
                 self.survey.note(names, None, f"the ETag is {min(etags)}, but the listing has {min(listed)}")
+        indexes = [reply.headers[FRAGMENT_INDEX] for reply in found if FRAGMENT_INDEX in reply.headers]
+        if len(set(indexes)) < len(indexes):
+            self.survey.note(names, None, f"several primaries have the same fragment index: {', '.join(indexes)}")
         if self.downloads:
             for reply in found:
                 self._download(names, reply.node, _bare_etag(reply.headers.get("etag", "")), policy_index)
@@ -132,14 +138,19 @@ class AccountAudit:
         ip, port = node.replication_address
         headers = [("Host", where(node).partition("/")[0]), of_policy(policy_index)]
         headers += [(title(REPLICATION), "true"), ("User-Agent", "account-audit"), ("Content-Length", "0")]
-        digest = hashlib.md5(usedforsecurity=False)
+        digest, archive = hashlib.md5(usedforsecurity=False), None
         try:
             connection = self._pool.connect_new(ip, port, RESPONSE_TIMEOUT_S)
             try:
                 connection.send_request("GET", target, headers, b"", timeout_s=RESPONSE_TIMEOUT_S)
                 head = connection.read_head(RESPONSE_TIMEOUT_S)
+                if FRAGMENT_INDEX in head.headers:
+                    index, size = (count(head.headers, name) for name in (FRAGMENT_INDEX, "content-length"))
+                    archive = ArchiveChecker(head.headers, index, size)
                 while piece := connection.read_some(_PIECE_BYTES, RESPONSE_TIMEOUT_S):
                     digest.update(piece)
+                    if archive is not None:
+                        archive.update(piece)
             finally:
                 connection.close()
         except PeerError as error:
@@ -147,7 +158,9 @@ class AccountAudit:
             return
         if head.status != HTTPStatus.OK:
             self.survey.note(names, node, f"GET returned status {head.status}")
-        elif digest.hexdigest() != etag:
+        elif archive is not None and archive.problem is not None:
+            self.survey.note(names, node, f"the fragment archive is damaged: {archive.problem}")
+        elif digest.hexdigest() != etag and (etag or archive is None):
             self.survey.note(names, node, f"the MD5 of the body is {digest.hexdigest()}, but the ETag is {etag}")
 
     def _note_absent(

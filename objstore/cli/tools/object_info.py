@@ -2,7 +2,8 @@
 
 The command reads a .data, .meta or .ts file and prints the name, the timestamps, the metadata by kind and the digest of
 the body. If swift.conf and the ring are available, it also checks that the file is in the right place. It does not
-change or quarantine anything.
+change or quarantine anything. Of a fragment archive, it also shows the index and the commit state, and verifies every
+fragment.
 
 A packed record is named by the path that it would have as a file. The path of the hash directory names all files and
 records of an object, and need not exist either.
@@ -16,6 +17,7 @@ import json
 import os
 import sys
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,10 +27,16 @@ from objstore.config.cluster import load_cluster
 from objstore.core.hashing import partition_of
 from objstore.core.policy import policy_directory
 from objstore.core.timestamp import InvalidTimestamp, Timestamp
+from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.runtime.checksum import EMPTY, crc32c, crc_text
+from objstore.storage.engine import CRC_HEADER
+from objstore.storage.fragments import fragment_in
 from objstore.storage.inspection import packed_records_at, read_file
 from objstore.storage.replicas import DamagedObject
-from objstore.storage.stored_file import PackedRecord, StoredFile
+from objstore.storage.resolve import DURABLE, LiveSet, resolve
+from objstore.storage.stored_file import COPY_SUFFIX, PackedRecord, StoredFile
+from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH, SCHEME, Fragment
 
 _EXAMPLE = """\
 example:
@@ -50,6 +58,7 @@ class ObjectFileInfo:
     digest: The MD5 of the body, or "" if the body was not read.
     problems: One sentence per problem. It is empty if all checks passed.
     record: The packed record, if the write is not a file.
+    fragment: The fragment, if the body is a fragment archive.
     """
 
     path: Path
@@ -59,6 +68,7 @@ class ObjectFileInfo:
     problems: tuple[str, ...]
     place: Mapping[str, object]
     record: PackedRecord | None = None
+    fragment: Fragment | None = None
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -83,7 +93,8 @@ def _run(arguments: argparse.Namespace, terminal: Terminal) -> int:
     path = arguments.file.absolute()
     try:
         writes = _writes(path)
-        found = [_inspect(each, record, arguments) for each, record in writes.items()]
+        live = resolve(_neighbours(next(iter(writes))))
+        found = [_inspect(each, record, live, arguments) for each, record in writes.items()]
     except DamagedObject as error:
         raise CommandError(f"{path}: {error.reason}") from None
     except OSError as error:
@@ -105,20 +116,38 @@ def _writes(path: Path) -> dict[Path, PackedRecord | None]:
     """Returns the files and records that a path names, the oldest first. Raises DamagedObject or OSError."""
     if os.path.isfile(path):
         return {path: None}
-    records = {path / record.name: record for record in packed_records_at(path)}
+    records = {path / record.name: record for record in packed_records_at(path) if not record.name.endswith(DURABLE)}
     if not records and not path.is_dir():
         return {path: next((each for each in packed_records_at(path.parent) if each.name == path.name), None)}
-    files = [each for each in path.glob("[!.]*") if each.is_file()]
+    files = [each for each in path.glob("[!.]*") if each.is_file() and each.suffix != DURABLE]
     if not records and not files:
         raise DamagedObject("the directory holds no object; expected the hash directory of an object")
     return {each: records.get(each) for each in sorted({*files, *records})}
 
 
-def _inspect(path: Path, record: PackedRecord | None, arguments: argparse.Namespace) -> ObjectFileInfo:
+def _neighbours(path: Path) -> set[str]:
+    """Returns the names of the files and records beside a write, one of which may commit it. Raises OSError."""
+    names = {_stored_name(each) for each in (path, *path.parent.glob("*"))}
+    with suppress(DamagedObject):
+        names.update(record.name for record in packed_records_at(path.parent))
+    return names
+
+
+def _stored_name(path: Path) -> str:
+    return path.name.removesuffix(COPY_SUFFIX)
+
+
+def _inspect(path: Path, record: PackedRecord | None, live: LiveSet, arguments: argparse.Namespace) -> ObjectFileInfo:
+    if path.suffix == DURABLE:
+        raise DamagedObject("this is the commit marker of a fragment, which has no content; name its directory instead")
     stored = read_file(path) if record is None else record.content
-    digest = "" if arguments.no_check_etag or stored.body is None else _digest(stored.body())
+    alone = resolve([_stored_name(path)])
+    fragment = fragment_in(alone if alone.data else live, next(iter(alone.fragments), None))
+    archive = None if fragment is None else ArchiveChecker(stored.headers, fragment.index, stored.size)
+    digest, crc = ("", None) if arguments.no_check_etag or stored.body is None else _checksums(stored.body(), archive)
     place, misplaced = _place(stored, arguments.swift_dir)
-    return ObjectFileInfo(path, stored.size, stored, digest, (*_damage(stored, digest), *misplaced), place, record)
+    problems = (*_damage(stored, digest, crc), *([archive.problem] if archive and archive.problem else []), *misplaced)
+    return ObjectFileInfo(path, stored.size, stored, digest, problems, place, record, fragment)
 
 
 def _save_body(found: Sequence[ObjectFileInfo], target: Path) -> None:
@@ -133,14 +162,18 @@ def _save_body(found: Sequence[ObjectFileInfo], target: Path) -> None:
         raise CommandError(f"{target}: {error.strerror}", code=FAILED) from None
 
 
-def _digest(pieces: Iterable[bytes]) -> str:
-    digest = hashlib.md5(usedforsecurity=False)
+def _checksums(pieces: Iterable[bytes], archive: ArchiveChecker | None) -> tuple[str, int]:
+    """Returns the MD5 and the CRC32C of a body, and passes it through the checker of its archive."""
+    digest, crc = hashlib.md5(usedforsecurity=False), EMPTY
     for piece in pieces:
         digest.update(piece)
-    return digest.hexdigest()
+        crc = crc32c(piece, crc)
+        if archive is not None:
+            archive.update(piece)
+    return digest.hexdigest(), crc
 
 
-def _damage(stored: StoredFile, digest: str) -> list[str]:
+def _damage(stored: StoredFile, digest: str, crc: int | None) -> list[str]:
     """Returns the differences between the file's contents and its metadata."""
     if stored.body is None:
         return []
@@ -149,7 +182,10 @@ def _damage(stored: StoredFile, digest: str) -> list[str]:
     if stated != str(stored.size):
         problems.append(f"the file has {stored.size} bytes, but its Content-Length is {stated}")
     etag = stored.headers.get("etag", "").strip('"')
-    if digest and digest != etag:
+    if crc is not None and not etag and FRAGMENT_INDEX in stored.headers:
+        if crc_text(crc) != (expected := stored.headers.get(CRC_HEADER)):
+            problems.append(f"the CRC32C of the body is {crc_text(crc)}, but its metadata says {expected}")
+    elif digest and digest != etag:
         problems.append(f"the MD5 of the body is {digest}, but the ETag is {etag}")
     return problems
 
@@ -197,7 +233,7 @@ def _readable(wsgi_text: str) -> str:
 
 
 def _as_json(found: ObjectFileInfo) -> dict[str, object]:
-    headers = found.metadata.headers
+    headers, fragment = found.metadata.headers, found.fragment
     return {
         "path": str(found.path),
         "name": found.metadata.name,
@@ -205,6 +241,7 @@ def _as_json(found: ObjectFileInfo) -> dict[str, object]:
         "size": found.size,
         "body_md5": found.digest or None,
         "metadata": _grouped_metadata(headers),
+        **({} if fragment is None else {"fragment_index": fragment.index, "committed": fragment.is_committed}),
         **found.place,
         **({} if found.record is None else {"volume": str(found.record.volume), "offset": found.record.offset}),
         "problems": list(found.problems),
@@ -218,6 +255,12 @@ def _lines(found: ObjectFileInfo) -> list[str]:
     lines += [f"{'  Object':<15}{obj}", f"{'Timestamp':<15}{_time(headers.get('x-timestamp', ''))}"]
     lines += [f"{name.title():<15}{headers[name]}" for name in _OWN[:3] if name in headers]
     lines.append(f"{'Bytes on disk':<15}{found.size}")
+    if found.fragment is not None:
+        state = "committed" if found.fragment.is_committed else "prepared"
+        lines.append(
+            f"{'Fragment':<15}index {found.fragment.index} of {headers.get(SCHEME, 'an unknown scheme')}, {state}"
+        )
+        lines.append(f"{'Whole object':<15}{headers.get(OBJECT_LENGTH)} bytes, ETag {headers.get(OBJECT_ETAG)}")
     if found.record is not None:
         lines.append(f"{'Packed in':<15}{found.record.volume} at offset {found.record.offset}")
     if found.digest:

@@ -77,7 +77,8 @@ class CollectHandler:
         if not isinstance(stored, StoredObject):
             return None
         if (
-            stored.size == wanted.size
+            stored.fragment is None
+            and stored.size == wanted.size
             and stored.etag == wanted.etag
             and not stored.is_expired(context.clock.now())
             and is_plain(stored.headers, CRC_HEADER)

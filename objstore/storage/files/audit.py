@@ -14,7 +14,7 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.metadata import BadMetadata, OverflowMissing, add_checksum
-from objstore.storage.files.reader import MAX_LISTINGS, open_object, read_metadata
+from objstore.storage.files.reader import MAX_LISTINGS, live_in, open_object, read_metadata
 from objstore.storage.fragments import focused
 from objstore.storage.integrity import metadata_problem
 from objstore.storage.reclaim import CleaningRules
@@ -27,7 +27,7 @@ _HEX = frozenset("0123456789abcdef")
 
 def data_size(directory: str) -> int | None:
     """Returns the size of the live .data file, or None if there is none. Raises OSError."""
-    data = _data(directory)
+    data = live_in(directory).data
     if data is None:
         return None
     try:
@@ -44,9 +44,10 @@ def examine(
     Raises AuditFailure if the object is corrupt, and OSError if the drive cannot be read.
     """
     for attempt in range(MAX_LISTINGS):
-        data = _data(directory, fragment)
+        live = live_in(directory)
+        data = focused(live, fragment).data
         if data is None:
-            return Absent()
+            return Absent(None, Absent.of(live).versions)
         try:
             return _opened(fs, secrets, directory, address, data, fragment)
         except (FileNotFoundError, OverflowMissing) as error:
@@ -88,13 +89,6 @@ def _opened(
     except NameMismatch:
         # An object with the same hash has just replaced it. That is not corruption, and the next pass audits it.
         return Absent()
-
-
-def _data(directory: str, fragment: Fragment | None = None) -> ObjectFile | None:
-    try:
-        return focused(resolve(os.listdir(directory)), fragment).data
-    except (FileNotFoundError, NotADirectoryError):
-        return None
 
 
 def _hash_of(secrets: HashSecrets, name: str) -> str:

@@ -120,7 +120,7 @@ class MemoryPartition:
             found = self._find(hash_hex)
             data = focused(found.live, fragment).data
             if data is None:
-                return Absent()
+                return Absent(None, Absent.of(found.live).versions)
             file = found.files[data.name]
             reason = metadata_problem(file.headers, len(file.content), hash_of_name=hash_hex, directory_hash=hash_hex)
             if reason is not None:

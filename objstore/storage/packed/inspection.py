@@ -20,9 +20,8 @@ from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
 from objstore.storage.packed.volumes import Descriptor, UnknownVersion, present_volumes, scan
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import DATA, DURABLE, resolve
-from objstore.storage.stored_file import PackedRecord, StoredFile
+from objstore.storage.stored_file import COPY_SUFFIX, PackedRecord, StoredFile
 
-COPY_SUFFIX = ".record"
 _COPY_BYTES_MAX = 16 << 20
 _BLOCK_BYTES = 512
 _SAMPLED_RECORDS_MAX = 1000

@@ -220,7 +220,7 @@ class PackedPartition:
             # A damaged tombstone could not be sent to a replica that has missed it.
             if fragment is None and (tombstone := parts.live.tombstone) is not None:
                 parts.record(tombstone.name)
-            return Absent()
+            return Absent(None, stored.versions)
         hash_of_name = self._drive.hash_of(stored.address.name)
         reason = metadata_problem(stored.headers, stored.size, hash_of_name=hash_of_name, directory_hash=hash_hex)
         if reason is not None:

@@ -61,12 +61,14 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
 from objstore.storage.client_checksum import ClientChecksum, has_server_checksum
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.engine import Absent, StoredObject
+from objstore.storage.engine import Absent, StoredObject, StoredPartition
 from objstore.storage.engines import EngineContext, engines_for
+from objstore.storage.fragments import parts_to_verify
 from objstore.storage.integrity import body_problem, client_checksum_problem
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import AuditFailure
 from objstore.storage.temporaries import old_temporaries, remove_old
+from objstore.wire.fragments import Fragment
 
 PACKED_PER_FILE = 32
 """The number of packed objects that are read at once, and that count as one file for files_per_second."""
@@ -143,6 +145,7 @@ class ObjectAuditor:
         self._settings = settings
         self._devices = devices
         self._policies = policies
+        self._erasure_coded = {policy.index for policy in policies if policy.erasure is not None}
         self._clock = clock
         self._fs = fs or Fs()
         context = EngineContext(devices, secrets, clock, self._fs, settings.reclaim_age, part_power=part_power)
@@ -366,10 +369,26 @@ class ObjectAuditor:
             counts[REMOVED] += run(
                 address.device, partition.remove_leftovers, hash_hex, self._settings.rsync_tempfile_timeout
             )
+        parts: Sequence[Fragment | None] = (None,)
+        if address.policy_index in self._erasure_coded and mode is AuditMode.ALL:
+            parts = parts_to_verify(*run(address.device, partition.live_sets, [hash_hex]))
+        for fragment in parts:
+            self._audit_part(partition, address, fragment, mode, counts)
+
+    def _audit_part(
+        self,
+        partition: StoredPartition,
+        address: ObjectAddress,
+        fragment: Fragment | None,
+        mode: AuditMode,
+        counts: Counter[str],
+    ) -> None:
+        """Audits an object, or one of its fragments."""
+        run, hash_hex = self._threads.run, address.hash_hex
         try:
-            stored = run(address.device, partition.examine, hash_hex)
+            stored = run(address.device, partition.examine, hash_hex, fragment)
         except AuditFailure as error:
-            self._quarantine(address, error.data.timestamp, error.reason, counts)
+            self._quarantine(address, error.data.timestamp, error.reason, counts, error.data.fragment_index)
             return
         if isinstance(stored, Absent):
             return
@@ -378,13 +397,14 @@ class ObjectAuditor:
         finally:
             self._threads.release(address.device, stored.close)
         if reason is not None:
-            self._quarantine(stored.address, stored.data_timestamp, reason, counts)
+            self._quarantine(stored.address, stored.data_timestamp, reason, counts, stored.fragment_index)
             return
         counts[PASSED] += 1
         if mode is AuditMode.ALL:
             self._count_size(stored.size, counts)
             run(address.device, partition.upgrade, hash_hex, stored.data_timestamp)
-            self._run_watchers(stored, partition.location(hash_hex), counts)
+            if fragment is None or fragment.is_committed:
+                self._run_watchers(stored, partition.location(hash_hex), counts)
 
     def _verify_body(self, stored: StoredObject, counts: Counter[str]) -> str | None:
         """Reads the body, and returns its defect or None. Raises OSError."""
@@ -403,7 +423,7 @@ class ObjectAuditor:
         if reader.size != stored.size:
             return f"the body ends after {reader.size} of {stored.size} bytes"
         problem = body_problem(stored.headers, md5_hex=reader.md5_hex, crc32c=reader.crc32c)
-        return problem or self._check_client_checksum(stored, reader.client_checksum)
+        return problem or reader.archive_problem or self._check_client_checksum(stored, reader.client_checksum)
 
     def _check_client_checksum(self, stored: StoredObject, found: ClientChecksum | None) -> str | None:
         """Returns a defect if the S3 client's checksum does not match and is the only evidence about the body."""
@@ -414,8 +434,10 @@ class ObjectAuditor:
         _log.error("object=%r device=%s: %s; the object is kept", stored.address.name, stored.address.device, problem)
         return None
 
-    def _quarantine(self, address: ObjectAddress, seen: Timestamp, reason: str, counts: Counter[str]) -> None:
-        where = self._threads.run(address.device, self._engines[address.policy_index].quarantine, address, seen)
+    def _quarantine(
+        self, address: ObjectAddress, seen: Timestamp, reason: str, counts: Counter[str], index: int | None = None
+    ) -> None:
+        where = self._threads.run(address.device, self._engines[address.policy_index].quarantine, address, seen, index)
         if where is None:
             return  # The object was replaced or removed meanwhile.
         counts[QUARANTINED] += 1

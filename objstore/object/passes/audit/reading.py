@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from objstore.core.errors import InsufficientStorage, LockTimeout
+from objstore.object.passes.audit.archive import ArchiveChecker
 from objstore.runtime.checksum import EMPTY, crc32c, hasher
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.address import ObjectAddress
@@ -28,6 +29,8 @@ class ChecksumReader:
         self._chunk_bytes = chunk_bytes
         self._fs = fs
         self._md5 = hashlib.md5(usedforsecurity=False)
+        fragment = stored.fragment
+        self._archive = None if fragment is None else ArchiveChecker(stored.headers, fragment.index, stored.size)
         self._given = client_checksum(stored.headers)
         self._hasher = hasher(self._given.algorithm) if self._given is not None else None
         self.crc32c = EMPTY
@@ -36,6 +39,11 @@ class ChecksumReader:
     @property
     def md5_hex(self) -> str:
         return self._md5.hexdigest()
+
+    @property
+    def archive_problem(self) -> str | None:
+        """The defect of a fragment archive that has been read to its end, or None."""
+        return None if self._archive is None else self._archive.problem
 
     @property
     def client_checksum(self) -> ClientChecksum | None:
@@ -51,7 +59,10 @@ class ChecksumReader:
             chunk = body.pread(self._chunk_bytes, self.size)
             if not chunk:
                 break
-            self._md5.update(chunk)
+            if self.stored.etag:
+                self._md5.update(chunk)
+            if self._archive is not None:
+                self._archive.update(chunk)
             self.crc32c = crc32c(chunk, self.crc32c)
             if self._hasher is not None:
                 self._hasher.update(chunk)
@@ -66,17 +77,18 @@ def read_small(
 ) -> list[ChecksumReader | Absent | None]:
     """Examines objects and reads their bodies to the end. Raises DeviceUnavailable.
 
-    The result is None for an object that is large, damaged or unreadable, and needs an audit of its own.
+    The result is None for an object that is large, damaged, unreadable or has prepared or several fragments, and needs
+    an audit of its own.
     """
     found: list[ChecksumReader | Absent | None] = [None] * len(addresses)
     for index, address in enumerate(addresses):
         with suppress(AuditFailure, OSError, InsufficientStorage, LockTimeout):
             stored = engine.partition(address.device, address.policy_index, address.partition).examine(address.hash_hex)
             if isinstance(stored, Absent):
-                found[index] = stored
+                found[index] = stored if stored.versions is None else None
                 continue
             with stored:
-                if stored.size <= KEEP_CACHE_BYTES:
+                if stored.size <= KEEP_CACHE_BYTES and (stored.versions is None or len(stored.versions.fragments) == 1):
                     reader = ChecksumReader(stored, chunk_bytes, fs)
                     reader.advance()
                     found[index] = reader
