@@ -123,6 +123,11 @@ class FragmentQuorum:
         return any(map(self.may_be_committed, self._prepared_after(self.newest.data)))
 
     @property
+    def has_revivable_write(self) -> bool:
+        """Whether a prepared version may be committed, or a read that hears other members could roll it forward."""
+        return self.has_open_write or any(map(self._is_decodable, self._prepared_after(self.newest.data)))
+
+    @property
     def _is_complete(self) -> bool:
         return len(self._versions) == self._slots.member_count
 

@@ -60,6 +60,7 @@ def is_done(method: str, status: int) -> bool:
 class WriteQuorum:
     """The statuses of one write, and the rules for counting them.
 
+    required: The size of the quorum, if it is not that of a replicated write.
     counts_404_as_deleted: Given one success, every 404 counts as a success (DELETE of an object).
     ignores_404_after_success: Given one success, a 404 does not count (POST of an object).
     counts_newer_as_stored: Given one success and no other quorum, a 409 counts as a success (objects).
@@ -83,6 +84,7 @@ class WriteQuorum:
     def __init__(
         self,
         slot_count: int,
+        required: int = 0,
         *,
         counts_404_as_deleted: bool = False,
         ignores_404_after_success: bool = False,
@@ -95,7 +97,7 @@ class WriteQuorum:
         self._counts_newer_as_stored = counts_newer_as_stored and not is_strong
         self.is_strong = is_strong
         self.is_promised = False
-        self.quorum = required_replicas(slot_count, is_strong=is_strong)
+        self.quorum = required or required_replicas(slot_count, is_strong=is_strong)
         self.success_count = 0
         self._held: dict[int, int] = {}
 

@@ -20,6 +20,7 @@ from objstore.consistency.quorum import majority, required_replicas
 from objstore.core.errors import UnknownPolicy
 from objstore.core.http.headers import is_true, title
 from objstore.core.names import quoted
+from objstore.core.policy import ErasureScheme, Policy
 from objstore.http.wsgi.environ import Environ
 from objstore.peers.exchange import BackendCaller, BackendRequest, LocalReader, Pool
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -73,6 +74,14 @@ class RingLocation(NamedTuple):
     """The key of an object's reader and writer (policy_types/table.py)."""
     digest: bytes = b""
     """The hash of an object's name."""
+    policy: Policy | None = None
+    """The storage policy of an object."""
+
+    @property
+    def erasure(self) -> ErasureScheme:
+        """The scheme of an object whose policy is erasure-coded."""
+        assert self.policy is not None and self.policy.erasure is not None
+        return self.policy.erasure
 
     @property
     def primaries(self) -> Sequence[ReplicaLocation]:
@@ -122,7 +131,7 @@ class Services:
         )
         self.batched_policies = frozenset(policy.index for policy in cluster.policies if policy.has_write_batches)
         self._finder = finder
-        self._policy_types = {policy.index: policy.policy_type for policy in cluster.policies}
+        self._policies = {policy.index: policy for policy in cluster.policies}
         self.caller = BackendCaller(pool, settings.conn_timeout, settings.lend_timeout, finder)
         self.timings = Timings(clock, settings.timing_expiry)
         self.errors = ErrorLimiter(
@@ -182,7 +191,7 @@ class Services:
         found = self.rings.objects.get(policy_index)
         if found is None:
             raise UnknownPolicy(str(policy_index))
-        ring = found.current
+        ring, policy = found.current, self._policies[policy_index]
         digest = self.cluster.secrets.digest(account, container, obj)
         partition = ring.partition(digest)
         return RingLocation(
@@ -191,8 +200,9 @@ class Services:
             self._orders.get(policy_index, self._order),
             self.policy_settings.get(policy_index, self.settings),
             f"/{partition}{quoted(f'/{account}/{container}/{obj}')}",
-            self._policy_types[policy_index],
+            policy.policy_type,
             digest,
+            policy,
         )
 
     # Requests
@@ -299,13 +309,20 @@ class Services:
     def _partition_key(self, place: RingLocation) -> tuple[bool, int]:
         return place.ring is self.rings.account.current, place.partition
 
-    def primary_calls(self, place: RingLocation, request: BackendRequest, use_replication: bool) -> PrimaryCalls:
+    def primary_calls(
+        self,
+        place: RingLocation,
+        request: BackendRequest,
+        use_replication: bool,
+        nodes: Sequence[ReplicaLocation] | None = None,
+    ) -> PrimaryCalls:
+        """Returns calls to the members in read order, or to `nodes`."""
         is_timed = place.settings.sorting_method == "timing"
         return PrimaryCalls(
             self._timed_call_context if is_timed else self._call_context,
             self._read_times[id(place.settings)],
             request,
-            place.order.voting(place.ring, place.partition),
+            place.order.voting(place.ring, place.partition) if nodes is None else nodes,
             use_replication,
         )
 
@@ -356,15 +373,28 @@ class Services:
         return write
 
     def new_write(
-        self, place: RingLocation, plan: RequestPlan, use_replication: bool, rules: Mapping[str, bool]
+        self,
+        place: RingLocation,
+        plan: RequestPlan,
+        use_replication: bool,
+        rules: Mapping[str, bool],
+        fragment_quorum: int = 0,
     ) -> ReplicatedWrite:
-        """Returns a write that has not been started."""
+        """Returns a write that has not been started. For fragment_quorum, see ReplicatedWrite."""
         own = place.settings
         times = WriteTimeouts(own.node_timeout, own.lend_timeout, own.post_quorum_timeout)
         count = len(place.primaries)
         slots = replica_slots_of(place.members) if place.partition in place.ring.moves else None
         return ReplicatedWrite(
-            self.caller, self.faults, times, plan, count, use_replication=use_replication, seats=slots, **rules
+            self.caller,
+            self.faults,
+            times,
+            plan,
+            count,
+            fragment_quorum,
+            use_replication=use_replication,
+            seats=slots,
+            **rules,
         )
 
 

@@ -191,6 +191,11 @@ class Preference(NamedTuple):
     exclude: Collection[int] = ()
 
 
+def lists_prepared(headers: Mapping[str, str]) -> bool:
+    """Returns whether the X-Objstore-Versions of a response names a prepared fragment."""
+    return any(item.count("#") == 1 and item[-1].isdigit() for item in headers.get(VERSIONS, "").split(","))
+
+
 def preferences_header(preferences: Iterable[Preference]) -> tuple[str, str]:
     items = [{"timestamp": at.internal, "exclude": sorted(excluded)} for at, excluded in preferences]
     return title(PREFERENCES), json.dumps(items)

@@ -9,6 +9,9 @@ a replica that still has the promise or has the write (wire/consistency/promise.
     an unresolved promise still holds                   Its write may still arrive, so the proxy waits.
     it has expired, and all primaries respond           No replica has or will accept the write: it is aborted.
     it has expired, and a primary does not respond      The write stays in doubt until the next write.
+
+With erasure coding, a thorough read takes the place of the push. It commits every prepared version that could still be
+committed (consistency/fragment_quorum.py).
 """
 
 from __future__ import annotations
@@ -18,14 +21,17 @@ from functools import reduce
 from typing import NamedTuple
 
 from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.promises import PromiseRound
+from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.services import RingLocation, Services
 from objstore.runtime import green
 from objstore.wire.consistency.promise import PROMISE, UnresolvedPromise, plain_headers
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes
+from objstore.wire.fragments import lists_prepared
 
 RESOLVE_TIMEOUT_S = 12.0
 """Exceeds the life of a promise."""
@@ -38,12 +44,14 @@ class _ReplicaStates(NamedTuple):
     copies: Their versions, by index.
     is_whole: Whether all members have responded.
     voters: The indexes of the in-sync members.
+    has_prepared: Whether a member has prepared a fragment.
     """
 
     copies: dict[int, ReplicaTimes]
     unkept: Sequence[UnresolvedPromise]
     is_whole: bool
     voters: Set[int]
+    has_prepared: bool = False
 
 
 class InDoubtResolver:
@@ -74,9 +82,9 @@ class InDoubtResolver:
                 if queries_all:
                     break
                 queries_all = True
-            elif self._repair(states):
+            elif (settled := self._settled(states, newest)) is not None:
                 self._release(waiting)
-                return newest
+                return settled
             else:
                 queries_all = True
                 green.sleep(_PAUSE_S)
@@ -88,7 +96,7 @@ class InDoubtResolver:
         calls.how_new = calls.request
         count, in_sync = len(calls.nodes), InSyncReplicas(calls.seats)
         wanted = count if queries_all else calls.seats.majority
-        copies, unresolved, responded = {}, [], 0
+        copies, unresolved, responded, has_prepared = {}, [], 0, False
         try:
             for _ in range(wanted):
                 calls.send_next(calls.request)
@@ -100,10 +108,26 @@ class InDoubtResolver:
                     if head.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
                         copies[node.index or 0] = ReplicaTimes.of(head.status == HTTPStatus.OK, head.headers)
                         unresolved += UnresolvedPromise.all_in(head.headers)
+                        has_prepared = has_prepared or lists_prepared(head.headers)
         finally:
             calls.close()
         is_quorate = len(in_sync.slots) >= calls.seats.majority or responded == count
-        return _ReplicaStates(copies, unresolved, responded == count, in_sync.indexes) if is_quorate else None
+        return (
+            _ReplicaStates(copies, unresolved, responded == count, in_sync.indexes, has_prepared)
+            if is_quorate
+            else None
+        )
+
+    def _settled(self, states: _ReplicaStates, newest: ReplicaTimes) -> ReplicaTimes | None:
+        """Returns the oldest version that reads can see after a repair, or None if the repair has failed."""
+        if self._place.policy_type != ERASURE_CODING:
+            return newest if self._repair(states) else None
+        if not states.has_prepared and len(set(states.copies.values())) == 1:
+            return newest
+        reader = reader_of(self._services, self._place, self._use_replication)
+        read = reader.head(self._request, is_agreed=True, is_thorough=True)
+        is_known = read.is_found or read.status == HTTPStatus.NOT_FOUND
+        return ReplicaTimes.of(read.is_found, read.headers) if is_known else None
 
     def _repair(self, states: _ReplicaStates) -> bool:
         """Repairs replicas, and returns whether a majority now has everything that any of them had."""

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from enum import Enum
 
+from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import ZERO, Timestamp
-from objstore.http.client.api import PeerTimedOut
+from objstore.http.client.api import PeerTimedOut, ResponseHead
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_completed
 from objstore.proxy.services import RingLocation, Services
@@ -22,6 +24,7 @@ from objstore.wire.consistency.promise import (
     release_headers,
 )
 from objstore.wire.consistency.times import ReplicaTimes
+from objstore.wire.fragments import FragmentVersions
 
 PROMISE_TIMEOUT_S = 2.0
 """How long servers may take to promise. storage/promises.py allows for slightly more."""
@@ -60,6 +63,7 @@ class PromiseRound:
         deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
         statuses: list[int] = []
         self.given, self.unsettled, in_sync = [], ZERO, InSyncReplicas(slots)
+        heads: dict[int, ResponseHead] = {}
         while pending and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             completed = wait_for_completed(pending, deadline_s)
             if not completed:
@@ -68,6 +72,8 @@ class PromiseRound:
                 pending.remove(exchange)
                 status = self._status_of(exchange)
                 statuses.append(status)
+                if exchange.head is not None:
+                    heads[exchange.node.index or 0] = exchange.head
                 if exchange.head is not None and is_success(status):
                     self.given.append(exchange.node)
                     earlier = [
@@ -83,12 +89,30 @@ class PromiseRound:
             exchange.discard()
         # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
         is_given = len(in_sync.slots) >= needed or len(self.given) == len(members)
+        if self._place.policy_type == ERASURE_CODING and self._is_contested(stamp, heads, in_sync.indexes):
+            is_given, statuses = False, [*statuses, HTTPStatus.CONFLICT]
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return PromiseOutcome.GIVEN
         self.withdraw(stamp, self.given)
         if HTTPStatus.METHOD_NOT_ALLOWED in statuses:
             return PromiseOutcome.UNKNOWN
         return PromiseOutcome.REFUSED if HTTPStatus.CONFLICT in statuses else PromiseOutcome.NO_QUORUM
+
+    def _is_contested(self, stamp: Timestamp, heads: dict[int, ResponseHead], promised: Set[int]) -> bool:
+        """Returns whether a prepared fragment stands in the way. A promise does not stop its commit.
+
+        The writer's next thorough read rolls such a version forward, and its next timestamp is later.
+        """
+        quorum = FragmentQuorum(self._place.erasure, replica_slots_of(self._place.members))
+        for member, head in heads.items():
+            try:
+                versions = FragmentVersions.of(head.status, head.headers)
+            except ValueError:
+                return True
+            self.unsettled = max([self.unsettled, *(at for at in versions.prepared if at >= stamp)])
+            if is_success(head.status):
+                quorum.record(member, versions, promised)
+        return quorum.has_revivable_write
 
     def withdraw(self, stamp: Timestamp, nodes: Sequence[ReplicaLocation]) -> None:
         """Releases the promises for a write that will not be sent. A server that misses this lets its promise

@@ -56,14 +56,16 @@ def abort_write(
     handoffs: Set[int],
     *,
     use_replication: bool,
+    quorum: int = 0,
 ) -> bool:
     """Aborts a write, and returns whether it is certain that no majority has had it or will have it.
 
     headers: The headers of any request for the object.
     holders: The primaries that have stored the write for its proxy, or may have.
     handoffs: The handoffs that have stored it, or may have.
+    quorum: The number of slots without which no read returns the write, if that is not a majority.
     """
-    primaries, needed = {node.id for node in place.members}, majority(len(place.primaries))
+    primaries, needed = {node.id for node in place.members}, quorum or majority(len(place.primaries))
     move = place.ring.moves.get(place.partition)
 
     def seat_count(devices: Set[int]) -> int:

@@ -55,6 +55,7 @@ from objstore.ring.model import ReplicaLocation, Ring
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.container_update import UNSHARDED
+from objstore.wire.fragments import COMMIT
 from objstore.wire.object_change import CLEANS_QUEUE, NEXT_PART_POWER
 from objstore.wire.object_lock import CHECKED
 from objstore.wire.request import POLICY_INDEX, of_policy
@@ -121,7 +122,9 @@ class ObjectChanges:
         request, stamp = change.request, change.stamp
         for _ in range(ATTEMPTS - 1):
             written = write(WriteAttempt(stamp, WriteOrder.LAST))
-            retry_at = retry_timestamp(request, stamp, written.counted_replies, self._services.clock.now())
+            retry_at = retry_timestamp(
+                request, stamp, written.counted_replies, self._services.clock.now(), written.fragment_quorum
+            )
             if retry_at is None:
                 return stamp, written
             if is_done_by_quorum(written, request.method):
@@ -145,7 +148,16 @@ class ObjectChanges:
         handoffs = {reply.device for reply in done if not reply.is_primary}
         handoffs |= {node.id for node in unanswered if node.index is None}
         headers, replicated = self.headers(change), change.is_replicated
-        return abort_write(self._services, change.place, headers, stamp, holders, handoffs, use_replication=replicated)
+        return abort_write(
+            self._services,
+            change.place,
+            headers,
+            stamp,
+            holders,
+            handoffs,
+            use_replication=replicated,
+            quorum=written.fragment_quorum,
+        )
 
     def if_unchanged(
         self, change: ObjectChange, seen: Timestamp, stamp: Timestamp, write: Callable[[WriteAttempt], ReplicatedWrite]
@@ -204,6 +216,8 @@ class ObjectChanges:
             return True
         headers = [*self.headers(change, WriteAttempt(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
+        if write.fragment_quorum:
+            method, etag = COMMIT, ""
         return resend_row(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 
     def writer(self, change: ObjectChange) -> ObjectWriter:

@@ -15,7 +15,7 @@ from objstore.core.errors import EtagMismatch
 from objstore.core.http.headers import environ_key, title
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
-from objstore.http.status import HTTPStatus
+from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
@@ -178,8 +178,9 @@ class ObjectPuts:
 
     def _stored(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str) -> Response:
         """Returns the response to a PUT whose body has been sent with this timestamp."""
-        status = write.status
-        if status == HTTPStatus.CREATED:
+        status = write.settled(write.status)
+        if is_success(status):
+            status = HTTPStatus.CREATED  # The commit of a fragment gets 202 if a later write has replaced it.
             is_listed = self._changes.is_listed(change, stamp, write, etag)
             doubt = self._check_container(change, stamp)
             if doubt is not None or not is_listed:
@@ -248,5 +249,5 @@ def _refusal(write: ReplicatedWrite, stamp: Timestamp) -> Response:
     if HTTPStatus.PRECONDITION_FAILED in statuses:
         return page(HTTPStatus.PRECONDITION_FAILED)
     if HTTPStatus.CONFLICT in statuses:
-        return _put_response(HTTPStatus.CONFLICT, "", stamp)
+        return _put_response(write.settled(HTTPStatus.CONFLICT), "", stamp)
     return failure(write.status)

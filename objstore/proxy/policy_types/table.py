@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from objstore.core.policy import ERASURE_CODING
+from objstore.proxy.policy_types.erasure_reader import ErasureReader
+from objstore.proxy.policy_types.erasure_writer import ErasureWriter
 from objstore.proxy.policy_types.interface import ObjectReader, ObjectWriter
 from objstore.proxy.policy_types.replicated_reader import ReplicatedReader
 from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
@@ -23,7 +26,10 @@ class PolicyType(NamedTuple):
     has_whole_copies: bool
 
 
-POLICY_TYPES = {REPLICATED: PolicyType(ReplicatedReader, ReplicatedWriter, has_whole_copies=True)}
+POLICY_TYPES = {
+    REPLICATED: PolicyType(ReplicatedReader, ReplicatedWriter, has_whole_copies=True),
+    ERASURE_CODING: PolicyType(ErasureReader, ErasureWriter, has_whole_copies=False),
+}
 
 
 def reader_of(services: Services, place: RingLocation, use_replication: bool) -> ObjectReader:

@@ -160,10 +160,12 @@ class PrimaryCalls:
         """Has any replica, even a handoff, push its data to these members. Returns those that now have the data."""
         return self.try_repair_push(holder, lacking) or []
 
-    def try_repair_push(self, holder: ReplicaLocation, lacking: Sequence[int]) -> list[int] | None:
+    def try_repair_push(
+        self, holder: ReplicaLocation, lacking: Sequence[int], more_headers: Sequence[tuple[str, str]] = ()
+    ) -> list[int] | None:
         """Does what repair_push_from() does, but returns None if the pushing replica itself has failed."""
         ids = {self.nodes[primary].id: primary for primary in lacking}
-        headers = [*self.how_new.headers, (TO, ",".join(map(str, ids)))]
+        headers = [*self.how_new.headers, (TO, ",".join(map(str, ids))), *more_headers]
         request = self.how_new._replace(method=SPREAD, headers=headers)
         exchange = self._context.caller.start(holder, request, use_replication=self._use_replication)
         if exchange.failure is None and not wait_for_completed([exchange], green.monotonic() + self._times.answer_s):

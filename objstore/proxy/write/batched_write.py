@@ -71,9 +71,8 @@ class BatchedWrite:
         """Runs the write, with records where that is possible. `body` is None for a DELETE."""
         plan, can_be_retried = self._plan, order is WriteOrder.LAST
         headers, timestamp = record_headers(plan.headers), plan.headers[0][1]
-        is_limited = self._services.errors.is_limited
-        row_channels = self._channels([node for node in plan.rows.members if not is_limited(node)])
-        channels = self._channels(whom.slots)
+        row_channels = self.row_channels()
+        channels = self.channels(whom.slots)
         if headers is None or not row_channels or not channels:
             write.run(whom, can_be_dated_again=can_be_retried)
             return
@@ -94,13 +93,18 @@ class BatchedWrite:
             stored = self._stored(sent)
         if stored:
             row = row_fields(plan.name, timestamp, plan.policy_index, None if body is None else len(body), headers)
-            write.row_replicas = self._send_row(row_channels, row)
-            if self._complete_row(write.row_replicas, stored, headers.get("etag", "")):
+            write.row_replicas = self.send_row(row_channels, row)
+            if self.complete_row(write.row_replicas, stored, headers.get("etag", "")):
                 for call in calls:
                     if call.status != DECLINED:
                         call.channel.confirm(call)
 
-    def _channels(self, nodes: Sequence[ReplicaLocation | None]) -> list[tuple[ReplicaLocation, WriteChannel]]:
+    def row_channels(self) -> list[tuple[ReplicaLocation, WriteChannel]]:
+        """Returns the usable replicas of the container whose servers have an open channel, each with its channel."""
+        is_limited = self._services.errors.is_limited
+        return self.channels([node for node in self._plan.rows.members if not is_limited(node)])
+
+    def channels(self, nodes: Sequence[ReplicaLocation | None]) -> list[tuple[ReplicaLocation, WriteChannel]]:
         """Returns the replicas whose servers have an open channel, each with its channel."""
         channel_to, timeout_s = self._services.caller.pool.write_channel, self._place.settings.conn_timeout
         return [
@@ -114,7 +118,7 @@ class BatchedWrite:
         method = self._plan.method
         return [node for node, call in sent if call.status and is_done(method, call.status)]
 
-    def _send_row(self, channels: list[tuple[ReplicaLocation, WriteChannel]], fields: str) -> list[ReplicaLocation]:
+    def send_row(self, channels: list[tuple[ReplicaLocation, WriteChannel]], fields: str) -> list[ReplicaLocation]:
         """Sends the row, and returns the replicas of the container that have stored it in time."""
         rows = self._plan.rows
         path = unquote(rows.path, "latin-1")
@@ -125,16 +129,19 @@ class BatchedWrite:
                 self._services.faults.silent(node)
         return [node for node, call in sent if call.status == HTTPStatus.CREATED]
 
-    def _complete_row(self, with_row: list[ReplicaLocation], stored: list[ReplicaLocation], etag: str) -> bool:
+    def complete_row(
+        self, with_row: list[ReplicaLocation], stored: list[ReplicaLocation], etag: str, method: str = ""
+    ) -> bool:
         """Has an object server send the row to the replicas that lack it, and adds those that take it to `with_row`.
 
         Returns whether the row is safe, because each replica has it or the object server has kept it for its updater.
+        `method` overrides that of the plan.
         """
         plan, members = self._plan, self._plan.rows.members
         if len(with_row) == len(members):
             return True
         headers = [item for item in plan.headers if item[0] not in _NOT_REPEATED]
-        request = BackendRequest(plan.method, self._place.path, headers)
+        request = BackendRequest(method or plan.method, self._place.path, headers)
         missing = [node for node in members if node not in with_row]
         for node in stored:
             reached = repeat_for_row(

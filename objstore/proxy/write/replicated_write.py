@@ -51,6 +51,7 @@ from objstore.proxy.write.update_targets import RequestPlan
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.consistency.times import STALE
+from objstore.wire.fragments import COMMIT
 from objstore.wire.object_put import UploadCapabilities
 
 FINAL_TIMEOUT_S = 60.0
@@ -86,16 +87,25 @@ class ReplicatedWrite:
         times: WriteTimeouts,
         plan: RequestPlan,
         replica_count: int,
+        fragment_quorum: int = 0,
         *,
         use_replication: bool = False,
         seats: ReplicaSlots | None = None,
         **rules: bool,
     ) -> None:
-        """Takes `seats` if a replica moves, and the `rules` of WriteQuorum."""
+        """Takes `seats` if a replica moves, and the `rules` of WriteQuorum.
+
+        fragment_quorum: The size of the quorum if each slot stands for a fragment index, and otherwise 0.
+        """
+        self.fragment_quorum = fragment_quorum
+        self.is_overwritten: Callable[[], bool] | None = None
+        """Checks whether a conflicting write has taken effect, if a 409 does not prove that."""
         self.seats = seats
         self.times = times
-        self.quorum = WriteQuorum(replica_count, **rules)
-        self.replicas = WriteSlots(caller, faults, plan, replica_count, use_replication=use_replication)
+        self.quorum = WriteQuorum(replica_count, fragment_quorum, **rules)
+        self.replicas = WriteSlots(
+            caller, faults, plan, replica_count, use_replication=use_replication, has_indexes=fragment_quorum > 0
+        )
         self.replies: list[WriteReply] = []
         """The final responses, except 5xx."""
         self.ready_heads: list[WriteReply] = []
@@ -121,6 +131,13 @@ class ReplicatedWrite:
         another."""
         is_open = self.quorum.needs_all and self.replicas.unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
+
+    def settled(self, status: int) -> int:
+        """Returns the status of a PUT that will not be retried. A 409 must be certain, for the client gets 202."""
+        is_refused = not is_success(status) and any(reply.status == HTTPStatus.CONFLICT for reply in self.replies)
+        if self.is_overwritten is None or not is_refused:
+            return status
+        return HTTPStatus.CONFLICT if self.is_overwritten() else HTTPStatus.SERVICE_UNAVAILABLE
 
     @property
     def counted_replies(self) -> Sequence[WriteReply]:
@@ -221,7 +238,9 @@ class ReplicatedWrite:
         for slot, footers in takeover_footers(requests, served, takers[:1]).items():
             request = requests[slot]
             etag = etag or next((value for name, value in request.headers if name == "Etag"), "")
-            if request.method == "DELETE" or (request.method == "PUT" and etag):
+            if self.fragment_quorum and (request.method == COMMIT or etag):
+                request, etag = request._replace(method=COMMIT), ""  # A repeated commit sends the rows again.
+            if request.method in ("DELETE", COMMIT) or (request.method == "PUT" and etag):
                 self.replicas.notify(self.stored[slot], takeover_request(request, footers, etag), self.times.lend_s)
 
     def _progress(self) -> WriteProgress:
@@ -260,7 +279,7 @@ class ReplicatedWrite:
                     break
                 give_up_s = handoff_at_s = min(give_up_s, green.monotonic() + post_quorum_s)
             for exchange in replicas.wait_completed(handoff_at_s):
-                self._record(exchange)
+                self.record(exchange)
             found = progress()
             now_s = green.monotonic()
             if now_s < handoff_at_s:
@@ -284,7 +303,15 @@ class ReplicatedWrite:
         self._has_tried_handoffs = True
         return self.replicas.send_to_handoffs(absent)
 
-    def _record(self, exchange: BackendExchange) -> None:
+    def count_as_stored(self, exchange: BackendExchange) -> None:
+        """Counts an interim response as a success, in a write that sends no requests of its own."""
+        assert exchange.head is not None
+        node, headers = exchange.node, exchange.head.headers
+        is_primary = node.index is not None and node.shares is None
+        self._accept(exchange.slot, node, WriteReply(_slot_of(exchange), HTTPStatus.CREATED, headers, b"", is_primary))
+
+    def record(self, exchange: BackendExchange) -> None:
+        """Processes an exchange that has completed."""
         replicas, slot, head = self.replicas, exchange.slot, exchange.head
         if head is not None and head.status < HTTPStatus.OK:
             return self._record_interim(exchange, head)

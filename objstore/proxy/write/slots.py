@@ -36,8 +36,17 @@ class WriteSlots:
     """
 
     def __init__(
-        self, caller: BackendCaller, faults: FaultLog, plan: RequestPlan, count: int, *, use_replication: bool = False
+        self,
+        caller: BackendCaller,
+        faults: FaultLog,
+        plan: RequestPlan,
+        count: int,
+        *,
+        use_replication: bool = False,
+        has_indexes: bool = False,
     ) -> None:
+        """With has_indexes, each slot stands for a fragment index, so a primary can fill only its own."""
+        self._has_indexes = has_indexes
         self.count = count
         self.active: list[BackendExchange] = []
         """The exchanges that have not completed."""
@@ -131,8 +140,14 @@ class WriteSlots:
     def resort(self) -> bool:
         """Allows error-limited replicas as handoffs, and tries them for vacant slots. Returns True if one was
         reached."""
-        self._handoffs, self._error_limited = chain(self._handoffs, self._error_limited), ()
-        return self.send_to_handoffs(sorted(self.in_states(SlotState.VACANT)))
+        skipped, self._error_limited, count = self._error_limited, (), len(self.active)
+        if self._has_indexes:
+            for node in [node for node in skipped if node.index is not None]:
+                self._dispatch(node.index or 0, node)
+            skipped = (node for node in skipped if node.index is None)
+        self._handoffs = chain(self._handoffs, skipped)
+        self.send_to_handoffs(sorted(self.in_states(SlotState.VACANT)))
+        return len(self.active) > count
 
     def skip_error_limited(self) -> None:
         """Excludes error-limited replicas from this write, even as a last resort."""

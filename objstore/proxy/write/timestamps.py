@@ -44,7 +44,7 @@ def write_with_retries(
     """Calls write() with this timestamp, and with later ones while it conflicts. Returns the last with its result."""
     written = write(stamp)
     for _ in range(ATTEMPTS - 1):
-        raised = retry_timestamp(request, stamp, written.replies, clock.now())
+        raised = retry_timestamp(request, stamp, written.replies, clock.now(), written.fragment_quorum)
         if raised is None:
             break
         was_taken = written.quorum.is_strong and is_done_by_quorum(written, request.method)
@@ -56,19 +56,21 @@ def write_with_retries(
 
 
 def retry_timestamp(
-    request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp
+    request: Request, stamp: Timestamp, replies: Sequence[WriteReply], now: Timestamp, quorum: int = 0
 ) -> Timestamp | None:
     """Returns the timestamp for retrying a write that met a later one, or None if the write can stand.
 
     A write can stand if a majority accepted it and it met only writes made while it was in flight. It cannot if it met
     its own timestamp: two proxies have then chosen the same one, and replicas would keep different bodies forever.
+
+    quorum: The number of replicas that must have accepted it, if a majority is not enough.
     """
     newest = max(map(_conflict_of, replies), default=ZERO)
     if newest < stamp or request.header("x-timestamp") is not None:
         return None
     # Handoffs are left out: they report no conflict because they have no data.
     of_primaries = [_conflict_of(reply) for reply in replies if reply.is_primary]
-    is_taken = sum(not each.is_set() for each in of_primaries) >= majority(len(of_primaries))
+    is_taken = sum(not each.is_set() for each in of_primaries) >= max(quorum, majority(len(of_primaries)))
     if is_taken and stamp < newest <= now:
         return None
     return jittered_timestamp_after(newest, now)

@@ -71,6 +71,8 @@ class StreamedUpload:
         self._boundary = boundary
         self._timestamp_footer: dict[str, str] = {}
         self._sinks: UploadSinks | None = None
+        self._offers: dict[int, UploadCapabilities] = {}
+        """The capabilities of the servers that got the footers, by slot."""
 
     @property
     def etag(self) -> str:
@@ -96,7 +98,7 @@ class StreamedUpload:
         """
         sinks = self._sinks = self._open_sinks()
         with_crc = any(sink.offers.crc for sink in sinks.live)
-        before = _chunk(mime_preamble(self._boundary))
+        before = chunk(mime_preamble(self._boundary))
         head = (b"%x\r\n" % length,) if length else ()
         sinks.push(lambda sink: (before, *head) if sink.offers.footers else head)
         block = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
@@ -166,20 +168,29 @@ class StreamedUpload:
         plain = self._footers(footers)
         footers[CRC_FOOTER] = crc_text(self.digest.crc)
         checked = self._footers(footers)
+        shares = self._shares(sinks)
+        fuller = {slot: self._footers(footers | share) for slot, share in shares.items()}
+        sinks.push(lambda sink: _ending(sink, plain, fuller.get(sink.exchange.slot, checked)))
+        self._finish_write(sinks, shares)
+        return write.status
+
+    def _shares(self, sinks: UploadSinks) -> dict[int, dict[str, str]]:
+        """Returns the footers that pass the update targets of failed servers on to others, by slot."""
         # The source of a moving replica has no update targets of its own.
         offers = {sink.exchange.slot: sink.offers for sink in sinks.live if sink.exchange.node.shares is None}
         takers = [slot for slot, offered in offers.items() if offered.footers and offered.crc and offered.targets]
-        shares = takeover_footers(write.replicas.requests, offers, takers)
-        fuller = {slot: self._footers(footers | share) for slot, share in shares.items()}
-        sinks.push(lambda sink: _ending(sink, plain, fuller.get(sink.exchange.slot, checked)))
-        self._sinks = None
+        self._offers = offers
+        return takeover_footers(self.write.replicas.requests, offers, takers)
+
+    def _finish_write(self, sinks: UploadSinks, shares: dict[int, dict[str, str]]) -> None:
+        """Waits for the final responses, and has the rows sent that servers have failed to send."""
+        write, offers, self._sinks = self.write, self._offers, None
         write.finish([sink.exchange for sink in sinks.live])
         served = write.served()
         if shares.keys() <= served:  # These servers have sent the rows of those that failed before the footers.
             served |= set(range(len(write.replicas.requests))) - offers.keys()
         takers = [slot for slot in offers if slot in write.stored and offers[slot].targets]
-        write.pass_rows_on(served, takers, self.digest.etag)
-        return write.status
+        write.pass_rows_on(served, takers, self.etag)
 
     def abandon(self) -> None:
         """Breaks off the upload to every server that lacks part of the body. Such a server keeps nothing."""
@@ -188,10 +199,10 @@ class StreamedUpload:
             self._sinks.close()
 
     def _footers(self, footers: dict[str, str]) -> bytes:
-        return _chunk(mime_epilogue(self._boundary, footers))
+        return chunk(mime_epilogue(self._boundary, footers))
 
 
-def _chunk(data: bytes) -> bytes:
+def chunk(data: bytes) -> bytes:
     return b"%x\r\n%b\r\n" % (len(data), data)
 
 

@@ -98,7 +98,8 @@ class Model:
         for at, method in self.writes.items():
             accepted = {member for member in self.members if at in drives[member].accepted}
             in_sync = self.in_sync(drives, set(self.members))
-            has_quorum = self.slots.filled(accepted & in_sync, in_sync) >= self.quorum
+            needed = self.quorum if method == "PUT" else self.slots.majority
+            has_quorum = self.slots.filled(accepted & in_sync, in_sync) >= needed
             for member, drive in enumerate(drives):
                 if at > max(drive.data, drive.posted, *drive.prepared) and (method != "POST" or drive.is_there):
                     done = {"PUT": drive.prepare(at), "POST": drive.post(at), "DELETE": drive.replace(at, False)}[

@@ -1,0 +1,227 @@
+"""The ObjectReader of an erasure-coded policy, which decodes the object from the fragments of k servers.
+
+A quorum read chooses the version (read/fragment_quorum_read.py). The servers know only their archives, so the proxy
+evaluates the conditions and ranges itself. It requests the fragments that it will probably need together with the
+versions, so that a read usually takes one request to each of k servers.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+from objstore.core.http import ranges
+from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
+from objstore.core.http.ranges import ByteSpan
+from objstore.erasure.layout import archive_range
+from objstore.http.protocol.head import ResponseHead
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendRequest
+from objstore.proxy.policy_types.interface import ObjectReadResult
+from objstore.proxy.read.decoded_body import DecodedBody
+from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead
+from objstore.proxy.read.fragment_sources import FragmentSources, StoredVersion
+from objstore.proxy.read.object_body import BodyLost
+from objstore.proxy.services import RingLocation, Services
+from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
+from objstore.wire.fragments import FRAGMENTS, FragmentVersions, Preference, is_fragment_header, preferences_header
+from objstore.wire.header_values import Header
+from objstore.wire.object_read import (
+    CHANGED,
+    DURABLE,
+    VERSIONS,
+    WHOLE_IF_PRESENT,
+    WRITTEN,
+    compared_etag,
+    ignores_range,
+    not_found_headers,
+)
+
+_EVALUATED_HERE = frozenset({
+    "if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range", WHOLE_IF_PRESENT,
+})  # fmt: skip
+_OF_THE_ARCHIVE = frozenset({FRAGMENTS, VERSIONS, "content-range"})
+_ATTEMPTS = 6
+"""How often a read starts, if the version that it has chosen is overwritten each time before it has the fragments."""
+_UNAVAILABLE = ObjectReadResult(HTTPStatus.SERVICE_UNAVAILABLE, {})
+_NOT_SATISFIABLE = b"<html><h1>Requested Range Not Satisfiable</h1></html>"
+
+
+class ErasureReader:
+    """Reads one object of an erasure-coded policy. See ObjectReader for the methods' arguments."""
+
+    __slots__ = ("_services", "_place", "_use_replication")
+
+    def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
+        self._services = services
+        self._place = place
+        self._use_replication = use_replication
+
+    def read(
+        self, request: BackendRequest, name: str, *, is_newest: bool = False, is_agreed: bool = False
+    ) -> ObjectReadResult:
+        return self._read(request, name, is_newest, is_agreed, False)
+
+    def head(
+        self, request: BackendRequest, *, is_newest: bool = False, is_agreed: bool = False, is_thorough: bool = False
+    ) -> ObjectReadResult:
+        return self._read(request._replace(method="HEAD"), "", is_newest, is_agreed, is_thorough)
+
+    def _read(
+        self, request: BackendRequest, name: str, is_newest: bool, is_agreed: bool, is_thorough: bool
+    ) -> ObjectReadResult:
+        header = {key.lower(): value for key, value in request.headers}.get
+        plain = request._replace(headers=[item for item in request.headers if item[0].lower() not in _EVALUATED_HERE])
+        is_strong, failed = is_agreed or self._place.settings.is_strong, None
+        for _ in range(_ATTEMPTS):
+            read = FragmentQuorumRead(self._services, self._place, self._first(plain, header), self._use_replication)
+            try:
+                asks_all = is_thorough or failed is not None or (is_newest and not is_strong)
+                times = read.run(is_strong=is_strong, asks_all=asks_all, is_thorough=is_thorough and is_strong)
+                if times is None or times == failed:
+                    break
+                if (result := self._result(read, times, plain, header, name)) is not None:
+                    return result
+                failed = times
+            finally:
+                read.close()
+        return _UNAVAILABLE
+
+    def _first(self, plain: BackendRequest, header: Header) -> BackendRequest:
+        """Returns the request that opens the fragments for the first range, or a HEAD if that depends on the size."""
+        specs = ranges.parse(header("range")) if plain.method == "GET" else None
+        if specs is None:
+            return plain
+        first, last, scheme = specs[0].first, specs[0].last, self._place.erasure
+        if first is None:
+            return plain._replace(method="HEAD")
+        start, stop = archive_range(scheme, range(first // scheme.segment_size, (last or 0) // scheme.segment_size + 1))
+        return plain._replace(headers=[*plain.headers, ("Range", f"bytes={start}-{'' if last is None else stop}")])
+
+    def _result(
+        self, read: FragmentQuorumRead, times: ReplicaTimes, plain: BackendRequest, header: Header, name: str
+    ) -> ObjectReadResult | None:
+        """Returns the response for the version that the quorum has chosen, or None if the servers no longer have it."""
+        if times.is_known and not times.is_there:
+            return ObjectReadResult(HTTPStatus.NOT_FOUND, not_found_headers(times.touched))
+        head = self._metadata(read, times, plain) if times.is_known else self._metadata_on_handoff(plain)
+        if head is None:
+            return None if times.is_known else ObjectReadResult(HTTPStatus.NOT_FOUND, {})
+        if head.status == HTTPStatus.NOT_FOUND:
+            return ObjectReadResult(HTTPStatus.NOT_FOUND, not_found_headers(times.touched))  # The object has expired.
+        version = StoredVersion.of(head.headers)
+        if version is None:
+            return None
+        headers = _object_headers(head, version)
+        found = _without_body(plain.method, header, headers, version)
+        if isinstance(found, ObjectReadResult):
+            return found
+        status, parts = found
+        useful = sorted(read.nodes, key=lambda node: _lacks(read.versions.get(node.index or 0), version))
+        sources = FragmentSources(self._services, self._place, plain, self._use_replication, version, useful)
+        while read.responses:
+            sources.adopt(read.responses.popitem()[1])
+        body = _opened(DecodedBody(sources, version.layout, parts, name), headers)
+        return None if body is None else ObjectReadResult(status, headers, body)
+
+    def _metadata(self, read: FragmentQuorumRead, times: ReplicaTimes, plain: BackendRequest) -> ResponseHead | None:
+        """Returns the head of a server that has this version with its last POST. It is a 404 if the object expired."""
+        for exchange in read.responses.values():
+            if exchange.head is not None and _describes(exchange.head, times):
+                return exchange.head
+        holders = [
+            node
+            for node in read.nodes
+            if (versions := read.versions.get(node.index or 0)) and _has(versions, times)
+        ]  # fmt: skip
+        request = plain._replace(method="HEAD", headers=[*plain.headers, preferences_header([Preference(times.data)])])
+        calls = self._services.primary_calls(self._place, request, self._use_replication, holders)
+        calls.how_new = request
+        try:
+            while calls.active or calls.send_next(request):
+                for _, head in calls.wait_for_heads():
+                    if _describes(head, times):
+                        return head
+        finally:
+            calls.close()
+        return None
+
+    def _metadata_on_handoff(self, plain: BackendRequest) -> ResponseHead | None:
+        """Returns the head of an object of which no primary has a record, and that a handoff has committed."""
+        read = self._services.read_handoffs(self._place, plain._replace(method="HEAD"), self._use_replication)
+        if read.winner is None:
+            return None
+        head = read.winner.head
+        read.winner.discard()
+        return head
+
+
+def _has(versions: FragmentVersions, times: ReplicaTimes) -> bool:
+    return bool(versions.indexes(times.data)) and max(times.data, versions.posted or times.data) == times.touched
+
+
+def _lacks(versions: FragmentVersions | None, version: StoredVersion) -> bool:
+    return versions is not None and not versions.indexes(version.timestamp)
+
+
+def _describes(head: ResponseHead, times: ReplicaTimes) -> bool:
+    """Returns whether a response has the metadata of this version, or reports that the version has expired."""
+    if timestamp_in(head.headers, CHANGED) != times.touched:
+        return False
+    if head.status == HTTPStatus.NOT_FOUND:
+        return True
+    return timestamp_in(head.headers, WRITTEN) == times.data
+
+
+def _object_headers(head: ResponseHead, version: StoredVersion) -> dict[str, str]:
+    """Returns the headers of an archive as a server with the whole object would send them."""
+    headers = {
+        key: value for key, value in head.headers.items() if not (key in _OF_THE_ARCHIVE or is_fragment_header(key))
+    }
+    headers["etag"] = f'"{version.etag}"'
+    headers["content-length"] = str(version.layout.size)
+    headers[DURABLE] = headers[WRITTEN]
+    return headers
+
+
+def _without_body(
+    method: str, header: Header, headers: dict[str, str], version: StoredVersion
+) -> ObjectReadResult | tuple[int, Sequence[bytes | ByteSpan]]:
+    """Evaluates conditions and ranges. Returns a response that needs no fragment, or a status and a body's parts."""
+    size, etag = version.layout.size, compared_etag(header, headers, version.etag)
+    modified_s, conditions = timestamp_in(headers, CHANGED).ceil_seconds, Conditions.of(header)
+    verdict = PreconditionResult.PROCEED if conditions is None else conditions.verdict(etag, modified_s)
+    if verdict is not PreconditionResult.PROCEED:
+        status = HTTPStatus.PRECONDITION_FAILED if verdict is PreconditionResult.FAILED else HTTPStatus.NOT_MODIFIED
+        return ObjectReadResult(status, headers | {"content-length": "0"}, b"")
+    specs, spans = ranges.parse(header("range")) if method == "GET" else None, None
+    if specs is not None and range_applies(header("if-range"), etag, modified_s) and not ignores_range(header, headers):
+        spans = ranges.resolve(specs, size)
+    if spans is None:
+        has_body = method == "GET" and size > 0
+        return (HTTPStatus.OK, [ByteSpan(0, size)]) if has_body else ObjectReadResult(HTTPStatus.OK, headers, b"")
+    if not spans:
+        headers |= {"content-range": ranges.unsatisfied(size), "content-length": str(len(_NOT_SATISFIABLE))}
+        return ObjectReadResult(HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE, headers, _NOT_SATISFIABLE)
+    if len(spans) == 1:
+        headers["content-range"] = spans[0].content_range(size)
+        return HTTPStatus.PARTIAL_CONTENT, spans
+    framing = ranges.multipart(spans, size, headers.get("content-type", ""), os.urandom(16).hex())
+    headers["content-type"] = framing.content_type
+    return HTTPStatus.PARTIAL_CONTENT, [*(each for part in framing.parts for each in part), framing.tail]
+
+
+def _opened(body: DecodedBody, headers: dict[str, str]) -> bytes | DecodedBody | None:
+    """Returns a small body whole, and a large one with its first segment read. Returns None if that fails."""
+    headers["content-length"] = str(body.length)
+    is_open = False
+    try:
+        if body.length <= SMALL_BODY_BYTES:
+            return b"".join(body)
+        is_open = body.is_readable()
+        return body if is_open else None
+    except BodyLost:
+        return None
+    finally:
+        if not is_open:
+            body.close()

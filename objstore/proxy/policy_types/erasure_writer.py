@@ -1,0 +1,95 @@
+"""The ObjectWriter of an erasure-coded policy, which sends each server its own fragments.
+
+A PUT prepares the fragments, and commits them when a quorum has them (doc/decisions/0042-erasure-coding.md). A POST
+or a DELETE is the same on every server, so it is a replicated write.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from objstore.consistency.quorum import fragment_write_quorum
+from objstore.erasure.layout import Layout
+from objstore.http.status import HTTPStatus
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.policy_types.erasure_reader import ErasureReader
+from objstore.proxy.policy_types.interface import Planner
+from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
+from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.fragment_upload import FragmentUpload
+from objstore.proxy.write.fragment_write import FragmentWrite
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.update_targets import Headers, RequestPlan
+from objstore.proxy.write.upload import new_boundary
+from objstore.runtime import green
+from objstore.wire.consistency.promise import WriteOrder, plain_headers
+from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
+from objstore.wire.fragments import lists_prepared
+from objstore.wire.object_put import Framing
+
+_PAUSES_S = (0.0, 0.02, 0.1, 0.4)
+"""The pauses before each check of whether a conflicting write has been committed."""
+
+
+class ErasureWriter:
+    """Changes one object of an erasure-coded policy. See ObjectWriter for the methods' arguments."""
+
+    __slots__ = ("_services", "_place", "_use_replication")
+
+    def __init__(self, services: Services, place: RingLocation, use_replication: bool) -> None:
+        self._services = services
+        self._place = place
+        self._use_replication = use_replication
+
+    def put(self, planner: Planner, headers: Headers, body: bytes, etag: str, order: WriteOrder) -> ReplicatedWrite:
+        is_strong = order is WriteOrder.PROMISED or self._place.settings.is_strong
+        new_write = partial(self._new_write, is_strong=is_strong)
+        write = FragmentWrite(self._services, self._place, self._use_replication, new_write)
+        return self._checking_conflicts(write.run(planner(headers, b""), order, body, etag), headers)
+
+    def upload(
+        self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
+    ) -> FragmentUpload:
+        place, boundary = self._place, new_boundary()
+        archive_size = None if length is None else Layout(place.erasure, length).archive_size
+        plan = planner([*headers, *Framing(boundary, archive_size, has_commit=True).headers()], b"")
+        new_write = partial(self._new_write, plan, is_strong=is_strong or place.settings.is_strong)
+        upload = FragmentUpload(self._checking_conflicts(new_write(), headers), boundary, place.erasure, new_write)
+        upload.open(place.writing(is_strong=True), needs_footers=True)
+        return upload
+
+    def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
+        """Replaces the metadata. If servers have only prepared the object, it is committed and the POST repeated."""
+        copies = ReplicatedWriter(self._services, self._place, self._use_replication)
+        write = copies.post(plan, order)
+        absent = [reply for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
+        if write.quorum.has_success or not any(lists_prepared(reply.headers) for reply in absent):
+            return write
+        self._current(list(write.replicas.requests[0].headers), is_thorough=True)
+        return write if order is WriteOrder.PROMISED else copies.post(plan, order)
+
+    def delete(self, plan: RequestPlan, order: WriteOrder = WriteOrder.BY_DATE) -> ReplicatedWrite:
+        return ReplicatedWriter(self._services, self._place, self._use_replication).delete(plan, order)
+
+    def _new_write(self, plan: RequestPlan, *, is_strong: bool) -> ReplicatedWrite:
+        quorum = fragment_write_quorum(self._place.erasure)
+        return self._services.new_write(self._place, plan, self._use_replication, {"is_strong": is_strong}, quorum)
+
+    def _checking_conflicts(self, write: ReplicatedWrite, headers: Headers) -> ReplicatedWrite:
+        write.is_overwritten = partial(self._is_overwritten, headers)
+        return write
+
+    def _is_overwritten(self, headers: Headers) -> bool:
+        """Returns whether reads return this write or a later one. A later one that is only prepared may still fail."""
+        stamp = timestamp_in({name.lower(): value for name, value in headers}, "x-timestamp")
+        for pause_s in _PAUSES_S:
+            green.sleep(pause_s)
+            if self._current(headers).data >= stamp:
+                return True
+        return False
+
+    def _current(self, headers: Headers, *, is_thorough: bool = False) -> ReplicaTimes:
+        request = BackendRequest("HEAD", self._place.path, plain_headers(headers))
+        reader = ErasureReader(self._services, self._place, self._use_replication)
+        found = reader.head(request, is_newest=True, is_thorough=is_thorough)
+        return ReplicaTimes.of(found.is_found, found.headers)

@@ -1,0 +1,56 @@
+"""Carries out the repairs that a read of an erasure-coded object needs (consistency/fragment_quorum.py)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from urllib.parse import unquote
+
+from objstore.consistency.fragment_quorum import CommitStep, PushStep
+from objstore.core.http.headers import title
+from objstore.core.names import backend_path
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.read.primary_calls import PrimaryCalls
+from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.update_targets import target_headers
+from objstore.wire.fragments import COMMIT, commit_headers
+from objstore.wire.object_read import WRITTEN
+from objstore.wire.update_targets import CONTAINER
+
+
+@dataclass(frozen=True, slots=True)
+class FragmentRepair:
+    """The repairs of one read, whose requests are `calls`."""
+
+    services: Services
+    place: RingLocation
+    calls: PrimaryCalls
+    use_replication: bool
+
+    def commit(self, step: CommitStep, *, is_committed_elsewhere: bool) -> None:
+        """Commits a version. The members send its row, because the proxy of its PUT may have failed."""
+        place, nodes = self.place, [self.calls.nodes[member] for member in step.members]
+        account, container, _ = backend_path(f"/-{unquote(place.path, 'latin-1')}", 5, 5).of_object
+        rows = self.services.container_place(account, container)
+        headers = [
+            *self.calls.how_new.headers,
+            *commit_headers(step.timestamp, is_forced=is_committed_elsewhere),
+            *target_headers(CONTAINER, rows.partition, rows.members, use_replication=self.use_replication),
+            ("Content-Length", "0"),
+        ]
+        request = BackendRequest(COMMIT, place.path, headers)
+        commits = self.services.primary_calls(place, request, self.use_replication, nodes)
+        commits.send_all(request)
+        try:
+            while commits.active:
+                commits.wait_for_heads()
+        finally:
+            commits.close()
+
+    def push(self, step: PushStep) -> list[int]:
+        """Has the first holder that responds push to the others. Returns the members that now have the data."""
+        version = [] if step.timestamp is None else [(title(WRITTEN), step.timestamp.internal)]
+        for holder in step.holders:
+            repaired = self.calls.try_repair_push(self.calls.nodes[holder], step.lacking, version)
+            if repaired is not None:
+                return repaired
+        return []

@@ -1,0 +1,201 @@
+"""A PUT of a small erasure-coded object: one round prepares the fragments, and a second one commits them.
+
+Each round is a ReplicatedWrite, whose requests travel as records where that is possible (batched_write.py). Once a
+quorum has prepared the object, every read returns it, if necessary after committing it. The proxy therefore sends the
+row together with the commits, and the write takes no more rounds than a replicated one.
+
+Swift's servers have no COMMIT. They get their archive a second time, in a PUT that commits it at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from urllib.parse import unquote
+
+from objstore.core.http.headers import LATER, title
+from objstore.core.policy import ErasureScheme
+from objstore.erasure.encoder import encode_whole
+from objstore.http.client.write_channels import RecordCall, wait_for_results
+from objstore.http.status import HTTPStatus, is_success
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.nodes.order import WriteCandidates
+from objstore.proxy.services import RingLocation, Services
+from objstore.proxy.write.batched_write import PROMPT_S, BatchablePlan, BatchedWrite
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.checksum import crc32c, crc_text
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.container_update import SENT_OVERRIDE
+from objstore.wire.fragments import (
+    COMMIT,
+    FRAGMENT_INDEX,
+    NO_COMMIT,
+    OBJECT_ETAG,
+    OBJECT_LENGTH,
+    PREPARE_ONLY,
+    fragment_headers,
+)
+from objstore.wire.object_put import CRC_FOOTER
+from objstore.wire.write_batches import DECLINED
+from objstore.wire.write_records import commit_fields, object_fields, record_headers, row_fields
+
+_Sent = list[tuple[ReplicaLocation, RecordCall]]
+_NOT_IN_COMMIT = frozenset(order.value for order in WriteOrder) | {"If-None-Match"}
+
+
+def archive_metadata(scheme: ErasureScheme, index: int, etag: str, size: int) -> dict[str, str]:
+    """Returns the headers that describe an archive of an object with this ETag and size."""
+    return fragment_headers(index, etag, size, f"{scheme.ec_type} {scheme}", scheme.segment_size)
+
+
+def listed_values(etag: str, size: int, given: Iterable[str]) -> dict[str, str]:
+    """Returns the headers without which Swift's servers would list the archive, except for those that are `given`."""
+    values, names = {f"{SENT_OVERRIDE}etag": etag, f"{SENT_OVERRIDE}size": str(size)}, {*map(str.lower, given)}
+    return {title(name): value for name, value in values.items() if name not in names}
+
+
+def ignore_later_changes(write: ReplicatedWrite) -> None:
+    """Keeps a committed write from being retried with a new timestamp. It may have been read."""
+    for reply in write.replies if write.quorum.is_strong else ():
+        reply.headers.pop(LATER, None)
+
+
+class FragmentWrite:
+    """One attempt of a PUT. new_write returns a write with the policy's quorum that has not been started."""
+
+    __slots__ = ("_services", "_place", "_use_replication", "_new_write")
+
+    def __init__(
+        self,
+        services: Services,
+        place: RingLocation,
+        use_replication: bool,
+        new_write: Callable[[RequestPlan], ReplicatedWrite],
+    ) -> None:
+        self._services = services
+        self._place = place
+        self._use_replication = use_replication
+        self._new_write = new_write
+
+    def run(self, plan: RequestPlan, order: WriteOrder, body: bytes, etag: str) -> ReplicatedWrite:
+        """Returns the commit, or the first round if that has failed. `plan` has no body."""
+        place, scheme = self._place, self._place.erasure
+        archives, metadata = encode_whole(scheme, body, etag), archive_metadata(scheme, 0, etag, len(body))
+        whom, batch = place.writing(is_strong=True), self._batch(plan, metadata)
+        storing = partial(_storing, plan, archives, metadata)
+        prepare = self._new_write(partial(storing, [PREPARE_ONLY]))
+        sent = [] if batch is None else batch.prepare(whom.slots, order, archives)
+        _finish(prepare, whom, sent, can_be_retried=order is WriteOrder.LAST)
+        if not prepare.quorum.has_success:
+            return prepare
+        whom = WriteCandidates([prepare.stored.get(slot) for slot in range(len(whom.slots))], iter(()), ())
+        commit = self._new_write(partial(_committing, plan))
+        sent = [] if batch is None else batch.commit(whom.slots)
+        row_replicas = batch.send_row() if batch is not None and sent else None
+        _finish(commit, whom, sent)
+        if foreign := {reply.slot for reply in commit.replies if reply.status == HTTPStatus.METHOD_NOT_ALLOWED}:
+            commit = self._new_write(partial(_committing, plan, instead=(foreign, partial(storing, []))))
+            commit.run(whom)
+        ignore_later_changes(commit)
+        if batch is not None and row_replicas is not None:
+            commit.row_replicas = row_replicas
+            batch.confirm(row_replicas, list(commit.stored.values()), sent)
+        return commit
+
+    def _batch(self, plan: RequestPlan, metadata: dict[str, str]) -> _Records | None:
+        if not isinstance(plan, BatchablePlan) or (headers := record_headers(plan.headers)) is None:
+            return None
+        records = _Records(
+            BatchedWrite(self._services, self._place, plan, self._use_replication),
+            self._place,
+            plan,
+            headers | metadata,
+        )
+        return records if records.row_channels else None
+
+
+class _Records:
+    """The records of one attempt. `headers` are those of the first fragment's record."""
+
+    __slots__ = ("_batch", "_headers", "_path", "_plan", "_timestamp", "row_channels")
+
+    def __init__(self, batch: BatchedWrite, place: RingLocation, plan: BatchablePlan, headers: dict[str, str]) -> None:
+        self._batch = batch
+        self._plan = plan
+        self._headers = headers
+        self._path, self._timestamp = unquote(place.path, "latin-1"), plan.headers[0][1]
+        self.row_channels = batch.row_channels()
+
+    def prepare(self, nodes: Servers, order: WriteOrder, archives: Sequence[bytes]) -> _Sent:
+        def record(index: int) -> tuple[str, bytes]:
+            headers = {**self._headers, FRAGMENT_INDEX: str(index), NO_COMMIT: PREPARE_ONLY[1]}
+            return object_fields(self._path, self._timestamp, order, crc32c(archives[index]), headers), archives[index]
+
+        return self._submit(nodes, record)
+
+    def commit(self, nodes: Servers) -> _Sent:
+        record = commit_fields(self._path, self._timestamp), b""
+        return self._submit(nodes, lambda _: record)
+
+    def send_row(self) -> list[ReplicaLocation]:
+        fields = row_fields(self._plan.name, self._timestamp, self._plan.policy_index, 0, self._headers)
+        return self._batch.send_row(self.row_channels, fields)
+
+    def confirm(self, with_row: list[ReplicaLocation], committed: list[ReplicaLocation], sent: _Sent) -> None:
+        """Has the row delivered to the replicas that lack it, and then releases the servers that hold it."""
+        if self._batch.complete_row(with_row, committed, "", COMMIT):
+            for _, call in sent:
+                if call.status != DECLINED:
+                    call.channel.confirm(call)
+
+    def _submit(self, nodes: Servers, record_of: Callable[[int], tuple[str, bytes]]) -> _Sent:
+        """Submits a record to each primary that has a channel. record_of takes its fragment index."""
+        members = [node for node in nodes if node is not None and node.index is not None]
+        return [
+            (node, call)
+            for node, channel in self._batch.channels(members)
+            if (call := channel.submit(f"{node.name}/{self._plan.policy_index}", *record_of(_index_of(node))))
+            is not None
+        ]
+
+
+def _index_of(member: ReplicaLocation) -> int:
+    return (member.index or 0) if member.shares is None else member.shares
+
+
+def _finish(write: ReplicatedWrite, whom: WriteCandidates, sent: _Sent, *, can_be_retried: bool = False) -> None:
+    """Waits for the records, and sends HTTP requests to the servers that have not promptly stored one."""
+    wait_for_results([call for _, call in sent if call.status is None], PROMPT_S)
+    if len(sent) == len(whom.slots) == write.replicas.count and all(is_success(call.status or 0) for _, call in sent):
+        write.finish_with(sent)
+    else:
+        write.run(whom, can_be_dated_again=can_be_retried, records=dict(sent))
+
+
+def _storing(
+    plan: RequestPlan, archives: Sequence[bytes], metadata: dict[str, str], more: Headers, servers: Servers
+) -> list[BackendRequest]:
+    """Returns the PUT of each archive."""
+    found = []
+    for index, (request, archive) in enumerate(zip(plan(servers), archives, strict=True)):
+        own = {title(name): value for name, value in (metadata | {FRAGMENT_INDEX: str(index)}).items()}
+        own |= listed_values(metadata[OBJECT_ETAG], int(metadata[OBJECT_LENGTH]), dict(request.headers))
+        own |= {CRC_FOOTER: crc_text(crc32c(archive)), "Content-Length": str(len(archive))}
+        found.append(request._replace(headers=[*request.headers, *own.items(), *more], body=archive))
+    return found
+
+
+def _committing(
+    plan: RequestPlan, servers: Servers, instead: tuple[set[int], RequestPlan] | None = None
+) -> list[BackendRequest]:
+    """Returns the COMMIT of each slot. `instead` names the slots that get the requests of another plan."""
+    found = []
+    for request in plan(servers):
+        headers = [item for item in request.headers if item[0] not in _NOT_IN_COMMIT]
+        found.append(BackendRequest(COMMIT, request.path, [*headers, ("Content-Length", "0")]))
+    if instead is None:
+        return found
+    slots, others = instead[0], instead[1](servers)
+    return [others[slot] if slot in slots else request for slot, request in enumerate(found)]
