@@ -42,6 +42,7 @@ def pytest_addoption(parser):
         default="",
         help="the storage engine of the cluster that tests/functional or tests/s3 starts (memory: only the former)",
     )
+    parser.addoption("--erasure", default="", metavar="K+M", help="make that cluster's policies erasure-coded")
 
 
 def pytest_configure(config):

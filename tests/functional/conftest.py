@@ -3,6 +3,7 @@
     pytest tests/functional                                    starts a cluster of ours for the whole run
     pytest tests/functional --auth-url http://host:8080/auth/v1.0 --swift-users users.toml
     pytest tests/functional --engine memory                    the tests that share the cluster, on the memory engine
+    pytest tests/functional --erasure 2+2                      the same tests, on erasure-coded policies
 
 users.toml names who does what, each as `name = ["account:user", "key"]`: owner (of an account), member (of the same,
 without rights), stranger (owner of another account), reseller (administrator of all). Without it they are those below.
@@ -17,7 +18,7 @@ import pytest
 
 from tests.functional.api import Swift
 from tests.functional.pipelines import with_optional_filters
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, node_count
 from tests.support.memory_cluster import object_files, use_memory_engine
 from tests.support.quiet_daemons import quiet_daemons
 
@@ -36,8 +37,8 @@ def pytest_addoption(parser):
 
 
 def pytest_collection_modifyitems(config, items):
-    """Tests that start their own servers do not use --engine, so a run that names an engine leaves them out."""
-    if config.getoption("--engine"):
+    """Tests that start their own servers do not use --engine or --erasure, so such a run leaves them out."""
+    if config.getoption("--engine") or config.getoption("--erasure"):
         here = Path(__file__).parent
         items[:] = [item for item in items if "our_cluster" in item.fixturenames or here not in item.path.parents]
 
@@ -53,12 +54,12 @@ def our_cluster(request, tmp_path_factory):
     # A run that names an engine gets three, so that its replicators have peers and its writes need a quorum.
     engine = request.config.getoption("--engine")
     is_in_memory = engine == "memory"
-    count = 3 if engine else 1
-    policies = (f"gold:{count}", f"silver:{count}")
+    count, scheme = 3 if engine else 1, request.config.getoption("--erasure")
+    policies = (f"gold:{scheme or count}", f"silver:{scheme or count}")
     cluster = Cluster(
         folder / "cluster",
-        nodes=count,
-        replicas=count,
+        nodes=node_count(scheme) or count,
+        replicas=3 if scheme else count,
         policies=policies,
         reads_drives=True,
         engine="" if is_in_memory else engine,

@@ -512,6 +512,11 @@ class Cluster:
         return Login(self.token(user), urlsplit(self.storage_url(user.partition(":")[0])).path)
 
 
+def node_count(scheme: str) -> int:
+    """Returns the number of nodes that gives each fragment of a scheme such as "4+2" its own, or 0 for ""."""
+    return sum(int(count) for count in scheme.split("+") if count)
+
+
 def like_a_newcomers(directory: Path, *options: str, program: Sequence[str | Path] = TODAY) -> Cluster:
     """Returns a cluster with the defaults of `objstore up` plus these flags, for benchmarks and client tests."""
     return Cluster(
@@ -553,6 +558,7 @@ __all__ = [
     "Process",
     "is_alive",
     "like_a_newcomers",
+    "node_count",
     "objstore",
     "until",
 ]

@@ -49,6 +49,12 @@ default = yes
 [storage-policy:2]
 name = silver
 """
+_ERASURE_CODED = """policy_type = erasure_coding
+ec_type = {0.ec_type}
+ec_num_data_fragments = {0.data_fragments}
+ec_num_parity_fragments = {0.parity_fragments}
+ec_object_segment_size = {0.segment_size}
+"""
 
 
 @dataclass
@@ -63,16 +69,18 @@ PATIENT = {"lend_timeout": "10", "post_quorum_timeout": "10", "concurrency_timeo
 
 
 class StorageNodes:
-    def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", engine="", **proxy_settings):
+    def __init__(self, directory, nodes=4, replicas=3, row_timeout="20", engine="", scheme=None, **proxy_settings):
         """Stores the options.
 
         row_timeout: Seconds that a server waits for its container or account update. It is long because a late update
         would be left to an updater, and none runs here.
         engine: The diskfile_module of the default policy.
+        scheme: The ErasureScheme of the default policy, if it is erasure-coded.
         """
         self.directory = directory
         self.row_timeout = row_timeout
         self.engine = engine
+        self.scheme = scheme
         self.node_count = nodes
         self.replicas = min(replicas, nodes)
         self.proxy_settings = {"account_autocreate": "yes", **PATIENT, **proxy_settings}
@@ -93,6 +101,8 @@ class StorageNodes:
             if self.engine
             else SWIFT_CONF
         )
+        if scheme := self.scheme:
+            conf = conf.replace("name = gold\n", "name = gold\n" + _ERASURE_CODED.format(scheme))
         (self.directory / "swift.conf").write_text(f"{conf}[objstore]\nconsistency = {consistency}\n")
         self._stack.enter_context(patch.object(account_update, "WAIT_MAX_S", float(self.row_timeout)))
         for node in range(self.node_count):
@@ -101,7 +111,8 @@ class StorageNodes:
                 listener = self._stack.enter_context(socket.create_server(("127.0.0.1", 0)))
                 self._services[node, kind] = _Service(listener)
         for kind in KINDS:
-            save(self._ring(kind, self.replicas), self.directory / f"{kind}.ring.gz")
+            replicas = self.scheme.fragment_count if self.scheme and kind == "object" else self.replicas
+            save(self._ring(kind, replicas), self.directory / f"{kind}.ring.gz")
         save(self._ring("object", 2), self.directory / "object-2.ring.gz")
         for node in range(self.node_count):
             self.start(node)

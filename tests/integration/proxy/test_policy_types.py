@@ -1,6 +1,7 @@
 """The handlers reach objects only through the reader and the writer of their policy's type."""
 
 import hashlib
+from dataclasses import replace
 
 import pytest
 
@@ -46,7 +47,8 @@ def calls(monkeypatch):
 def proxy(nodes, calls):
     """A proxy in which the policy silver has the recording type."""
     found = nodes.proxy()
-    found.app._services._policy_types[2] = "recorded"
+    policies = found.app._services._policies
+    policies[2] = replace(policies[2], policy_type="recorded")
     assert found.put("/v1/AUTH_a/other", {"x-storage-policy": "silver"}).status in (201, 202)
     assert found.put("/v1/AUTH_a/plain").status in (201, 202)
     return found
