@@ -23,7 +23,7 @@ from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead
 from objstore.proxy.read.fragment_sources import FragmentSources, StoredVersion
 from objstore.proxy.read.object_body import BodyLost
 from objstore.proxy.services import RingLocation, Services
-from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
 from objstore.wire.fragments import FRAGMENTS, FragmentVersions, Preference, is_fragment_header, preferences_header
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import (
@@ -79,7 +79,9 @@ class ErasureReader:
                 asks_all = is_thorough or failed is not None or (is_newest and not is_strong)
                 times = read.run(is_strong=is_strong, asks_all=asks_all, is_thorough=is_thorough and is_strong)
                 if times is None or times == failed:
-                    break
+                    # Without strong consistency, handoffs may have acknowledged a version that no primary has.
+                    found = None if is_strong else self._result(read, NOTHING, plain, header, name)
+                    return found if found is not None and found.is_found else _UNAVAILABLE
                 if (result := self._result(read, times, plain, header, name)) is not None:
                     return result
                 failed = times

@@ -31,7 +31,8 @@ def test_the_headers_describe_the_object_and_no_fragment(stored, method):
 def test_a_healthy_read_asks_only_for_the_data_fragments(stored):
     stored.nodes.seen.clear()
     assert stored.proxy.get(stored.path).body == BODY
-    assert sorted(node for kind, node, *_ in stored.nodes.seen if kind == "object") == sorted(stored.holders[:2])
+    asked = [(node, method) for kind, node, method, *_ in stored.nodes.seen if kind == "object" and method != "TIMES"]
+    assert sorted(asked) == sorted((node, "GET") for node in stored.holders[:2])
 
 
 @pytest.mark.parametrize("without", list(combinations(range(4), 2)), ids=str)

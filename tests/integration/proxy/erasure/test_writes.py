@@ -177,9 +177,15 @@ def test_a_slow_client_does_not_change_the_archives(site, monkeypatch):
 
 
 def test_a_server_without_commit_gets_its_archive_again(site):
+    def replace_prepared(index, environ):
+        """Swift's server overwrites a prepared archive."""
+        for file in site.files(index) if environ["REQUEST_METHOD"] == "PUT" else ():
+            file.unlink()
+
     site.nodes.unknown_methods = {"COMMIT"}
     try:
-        assert site.put(NEW).status == 201
+        with site.refusing(replace_prepared):
+            assert site.put(NEW).status == 201
     finally:
         site.nodes.unknown_methods = set()
     assert all(site.files(index)[0].name.endswith("#d.data") for index in range(4))
@@ -199,7 +205,7 @@ def test_handoffs_count_only_without_strong_consistency(tmp_path, size):
 
 
 def test_small_writes_of_a_packed_policy_need_no_request(tmp_path):
-    with running(tmp_path, 2, 2, engine="packed") as nodes:
+    with running(tmp_path, 2, 2, engine="egg:objstore#packed") as nodes:
         site = Site(nodes)
 
         def is_batched():

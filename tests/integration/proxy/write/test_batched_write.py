@@ -169,7 +169,7 @@ def test_object_servers_keep_the_row_of_a_proxy_that_fails(nodes, monkeypatch):
         proxy.app._services.caller.pool.close()
         raise green.GreenletExit
 
-    monkeypatch.setattr(BatchedWrite, "_send_row", fail)
+    monkeypatch.setattr(BatchedWrite, "send_row", fail)
     with pytest.raises(green.GreenletExit):
         proxy.put(PATH, body=b"a")
     eventually(lambda: len(async_pendings(nodes)) >= 3, "every replica has stored the row")

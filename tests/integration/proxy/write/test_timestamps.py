@@ -90,7 +90,7 @@ def test_a_write_that_meets_something_later_every_time_has_the_date_of_the_last_
     def write(stamp):
         tried.append(stamp)
         replies = [WriteReply(0, *refused(stamp.ticks + 600), b"")]
-        return SimpleNamespace(replies=replies, quorum=SimpleNamespace(is_strong=False))
+        return SimpleNamespace(fragment_quorum=0, replies=replies, quorum=SimpleNamespace(is_strong=False))
 
     request = Request(make_environ("PUT", "/v1/a/c/o"))
     assert write_with_retries(request, SimpleNamespace(now=lambda: NOW), OWN, write)[0] == tried[-1]
