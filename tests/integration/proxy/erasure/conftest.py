@@ -44,7 +44,7 @@ class Site:
 
     @contextmanager
     def refusing(self, is_refused):
-        """Makes object servers respond with 503 if is_refused(fragment index, environ). Handoffs have the index None."""
+        """Makes object servers respond with 503 if is_refused(index, environ). Handoffs have the index None."""
         indexes, before = {node: index for index, node in enumerate(self.holders)}, self.nodes.refuses
         self.nodes.refuses = lambda kind, node, environ: (
             before(kind, node, environ) or (kind == "object" and is_refused(indexes.get(node), environ))
