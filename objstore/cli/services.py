@@ -59,6 +59,7 @@ container_sync = ServiceCommand("container-sync", is_daemon=True)
 container_updater = ServiceCommand("container-updater", is_daemon=True)
 object_auditor = ServiceCommand("object-auditor", is_daemon=True)
 object_expirer = ServiceCommand("object-expirer", is_daemon=True)
+object_reconstructor = ServiceCommand("object-reconstructor", is_daemon=True)
 object_replicator = ServiceCommand("object-replicator", is_daemon=True)
 object_updater = ServiceCommand("object-updater", is_daemon=True)
 

@@ -22,6 +22,7 @@ from objstore.object.handlers.batch import BatchHandler
 from objstore.object.handlers.collect import CollectHandler
 from objstore.object.handlers.commit import VersionCommits
 from objstore.object.handlers.delete import DeleteHandler
+from objstore.object.handlers.fragment_spread import FragmentSpread
 from objstore.object.handlers.post import PostHandler
 from objstore.object.handlers.promise import PromiseHandler
 from objstore.object.handlers.put import PutHandler
@@ -38,6 +39,7 @@ from objstore.object.updates.delivery import HttpPeers, RowDelivery
 from objstore.object.updates.held_rows import HeldRows
 from objstore.object.updates.intent_markers import OpenChanges
 from objstore.peers.exchange import BackendCaller
+from objstore.peers.fragment_calls import FragmentCalls
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.peers.unresponsive import UnresponsiveServers
@@ -138,7 +140,7 @@ def build(
             TIMES: TimesHandler(context),
             WRITES: write_channel_handler(RecordCommits(context, held).commit, context.logger),
             PROMISE: PromiseHandler(context, aborted),
-            SPREAD: RepairPushHandler(context, _sender(settings, settings.container_update_timeout), aborted),
+            SPREAD: _spread(context, aborted),
         },
         replication_server=settings.replication_server,
         logger=context.logger,
@@ -146,6 +148,14 @@ def build(
     for resource in (devices, threads, replication.threads, context.changes, held):
         app.resources.callback(resource.close)
     return app
+
+
+def _spread(context: ObjectContext, aborted: AbortedWrites) -> RepairPushHandler:
+    settings = context.settings
+    sender = _sender(settings, settings.container_update_timeout)
+    client = NodeClient("object-server", Timeouts(settings.conn_timeout, sender.timeout_s))
+    calls = FragmentCalls(client, sender.caller, sender.timeout_s)
+    return RepairPushHandler(context, sender, aborted, FragmentSpread(context, sender, calls, aborted))
 
 
 def _sender(settings: ObjectServerSettings, timeout_s: float) -> SsyncSender:

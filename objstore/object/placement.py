@@ -5,7 +5,7 @@ A server can run without a ring. It then accepts an object in any partition.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from objstore.core.hashing import partition_of
@@ -31,6 +31,11 @@ class Placement:
         """Returns the header that lists an object's primaries, or {} without a ring."""
         named = self._rings[policy_index].named_primaries(bytes.fromhex(hash_hex))
         return primaries_header(named) if named else {}
+
+    def members(self, policy_index: int, hash_hex: str) -> Sequence[ReplicaLocation]:
+        """Returns the members of an object's partition, or none without a ring."""
+        ring = self._rings[policy_index].find()
+        return () if ring is None else ring.members(ring.partition(bytes.fromhex(hash_hex)))
 
     def established_primary(self, policy_index: int, partition: int, device_id: int) -> ReplicaLocation | None:
         """See ReloadingRing.established_primary()."""

@@ -35,13 +35,16 @@ class ReplicateCalls:
 
     client: NodeClient
 
-    def suffix_hashes(self, node: ReplicaLocation, policy_index: int, partition: str) -> RemoteHashes | NodeFailure:
+    def suffix_hashes(
+        self, node: ReplicaLocation, policy_index: int, partition: str, *, is_erasure_coded: bool = False
+    ) -> RemoteHashes | NodeFailure:
         """Returns the peer's suffix hashes of a partition."""
         response = self._request(node, policy_index, replicate_objects.path(partition), change_tokens.WANTED)
         if isinstance(response, NodeFailure):
             return response
         try:
-            return RemoteHashes(replicate_objects.decode(response.body), change_tokens.token_in(response.headers))
+            hashes = replicate_objects.decode(response.body, is_erasure_coded=is_erasure_coded)
+            return RemoteHashes(hashes, change_tokens.token_in(response.headers))
         except ValueError as error:
             return NodeFailure.of_lie(node, str(error))
 

@@ -9,6 +9,9 @@ primaries have confirmed that the drive has everything that they have (wire/cons
 sufficient: every acknowledged write is on a majority, so if one replica has lost it, another has it. Whether the other
 primaries are in sync themselves does not matter, because data that none of them has exists nowhere.
 
+On an erasure-coded policy, the reconstructor takes the replicator's place, and decides by its own survey instead
+(object/passes/reconstruct/catch_up.py).
+
 While a replica moves (ring/moves.py), its source stays in sync and counts as one of those primaries. The destination is
 backfilled twice. Proxies do not depend on it while it is stale, so it may miss a request that is in flight when it
 becomes in sync. The second round, RING_KNOWN_S later, fetches such writes. The move cannot finish before the second
@@ -63,14 +66,24 @@ class StalePartitions:
     is_second_round: bool = False
 
 
-class Backfill:
-    """The backfill of one kind of data on this node's drives, in one process. Its methods may block on a drive."""
+Verify = Callable[[StalePartitions, Sequence[int]], set[int]]
+"""Returns those of some stale partitions of which the drive now has all that it can have acknowledged."""
 
-    def __init__(self, votes: SyncStateStore, fs: Fs, clock: Clock, ask: Ask) -> None:
+
+class Backfill:
+    """The backfill of one kind of data on this node's drives, in one process. Its methods may block on a drive.
+
+    verify: Replaces the requests to the other members, for data that cannot be copied from them.
+    """
+
+    def __init__(
+        self, votes: SyncStateStore, fs: Fs, clock: Clock, ask: Ask | None = None, *, verify: Verify | None = None
+    ) -> None:
         self._votes = votes
         self._fs = fs
         self._clock = clock
         self._ask = ask
+        self._verify = verify or self._fetched
         self._ring: Ring | None = None
         self._ring_since_s = 0.0
         self._assigned: dict[int, frozenset[str]] = {}
@@ -115,7 +128,7 @@ class Backfill:
             return self._run_second_round(lacking)
         mark = lacking.mark
         for batch in _batches(lacking.partitions):
-            confirmed = self._fetched(lacking, batch)
+            confirmed = self._verify(lacking, batch)
             version, known = on_drive(self._votes.version, drive), on_drive(self._votes.ballot, drive)
             if known is None or known.mark != mark:
                 break  # The drive has been replaced, and the data went to its predecessor.
@@ -136,7 +149,7 @@ class Backfill:
         waiting = self._second_round[lacking.own]
         if self._clock.monotonic() - self._in_sync_since_s.get(lacking.own, self._ring_since_s) >= RING_KNOWN_S:
             for batch in _batches(lacking.partitions):
-                waiting -= self._fetched(lacking, batch)
+                waiting -= self._verify(lacking, batch)
         return len(waiting)
 
     def _fetched(self, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
@@ -151,6 +164,7 @@ class Backfill:
 
     def _confirmed(self, node: ReplicaLocation, own: int, partitions: Sequence[int]) -> set[int]:
         """Returns the partitions for which the drive now has everything that the peer has."""
+        assert self._ask is not None, "a backfill needs `ask` or `verify`"
         found: set[int] = set()
         while waiting := [each for each in partitions if each not in found]:
             reply = self._ask(node, waiting[0], backfill.headers_of(own), backfill.encode(waiting))

@@ -66,11 +66,13 @@ class TokenCheck:
     same: The number of remote replicas that have not changed.
     changed: The partitions that need a full comparison.
     failures: The failures of peers that did not respond. Their replicas are assumed to be unchanged.
+    silent: The drive IDs of those peers.
     """
 
     same: int = 0
     changed: set[int] = field(default_factory=set)
     failures: list[NodeFailure] = field(default_factory=list)
+    silent: set[int] = field(default_factory=set)
 
 
 class InSyncCache:
@@ -186,6 +188,7 @@ def _compare(node: ReplicaLocation, remembered: Mapping[int, bytes], ask: Ask, f
     reply = ask(node, next(iter(remembered)), ChangeTokenQuery.about(remembered).encode())
     if isinstance(reply, NodeFailure):
         found.failures.append(reply)
+        found.silent.add(node.id)
         return
     is_unchanged = reply.status == HTTPStatus.NO_CONTENT
     changed = set() if is_unchanged else change_tokens.changed(remembered, reply.headers, reply.body)

@@ -7,12 +7,12 @@ call may block on the drive, and raises OSError or DeviceUnavailable if the driv
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from objstore.runtime.checksum import crc32c
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
-from objstore.wire.fragments import NO_COMMIT
+from objstore.wire.fragments import NO_COMMIT, split_digest
 from objstore.wire.replication.records import ReplicatedRecord
 
 DIGEST_BYTES = 16
@@ -30,6 +30,7 @@ class PackedObjects(Protocol):
 
         Equal digests of two replicas imply equal suffix hashes. Replicas that store the same objects in the same forms
         have equal digests. The replicator needs the digest of every partition that has changed, in every pass.
+        A digest ignores the indexes of fragments.
         """
 
     def inventory(self, partition: str) -> list[ObjectReplica]:
@@ -76,6 +77,11 @@ class PackedObjects(Protocol):
 def packing(packed: PackedObjects | None) -> PackedObjects | None:
     """Returns the result of Engine.packed() if the engine packs new objects, and None otherwise."""
     return packed if packed is not None and packed.is_packing else None
+
+
+def without_indexes(suffix_hashes: Mapping[str, str]) -> dict[str, str]:
+    """Returns suffix hashes that do not say which index each hash of fragments belongs to."""
+    return {suffix: ",".join(sorted(split_digest(text).values())) for suffix, text in suffix_hashes.items()}
 
 
 def records_of(opened: OpenReplica, partition: int) -> list[ReplicatedRecord]:

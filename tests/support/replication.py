@@ -78,7 +78,7 @@ def assemble(devices, cluster, clock, port, *, rsync=None, timeout_s=60.0, **rul
 
 def run_pass(replicator, scope=EVERYTHING):
     """Runs every job of a pass sequentially and returns the summed counts."""
-    total, jobs = {}, list(replicator.jobs(scope))
+    total, jobs = {}, list(replicator.jobs(scope)) or list(replicator.further_jobs())
     while jobs:
         for job in jobs:
             for name, count in replicator.run(job).items():

@@ -34,6 +34,7 @@ ORDER = (
     "object-updater",
     "container-updater",
     "object-replicator",
+    "object-reconstructor",
     "container-replicator",
     "account-replicator",
     "object-auditor",

@@ -1,7 +1,8 @@
 """The REPLICATE handler of the object server.
 
 It serves suffix hashes (wire/replication/replicate_objects.py), change tokens (wire/replication/change_tokens.py),
-partition summaries (wire/replication/summaries.py) and backfill (wire/consistency/backfill.py).
+partition summaries (wire/replication/summaries.py), backfill (wire/consistency/backfill.py) and the survey of
+fragments (wire/replication/fragments.py).
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from objstore.http.wsgi.dispatch import Handler
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.fragment_survey import is_survey, respond_to_survey
 from objstore.replication import in_sync_cache
 from objstore.replication.objects.digest_exchange import summarise
 from objstore.replication.objects.packed_digests import summarise_packed
@@ -32,6 +34,8 @@ class ReplicateHandler:
     def __call__(self, request: Request) -> Response:
         if backfill.is_request(request.header):
             return self._backfill(request)
+        if is_survey(request.header):
+            return respond_to_survey(self._context, request)
         path = request.backend_path(2, 3)
         policy_index = self._context.policy_index(request)
         engine, threads = self._context.engines[policy_index], self._context.threads

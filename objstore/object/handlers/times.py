@@ -18,13 +18,14 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.object.consistency.aborted_writes import AbortedWrites
 from objstore.object.context import ObjectContext
+from objstore.object.handlers.fragment_spread import FragmentSpread
 from objstore.replication.objects.drive_source import DriveSource
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncSender
 from objstore.runtime.concurrency.stalls import unless_stalled
 from objstore.storage.address import ObjectAddress
 from objstore.storage.replicas import ObjectReplica, times_of
 from objstore.storage.resolve import versions_of
-from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line
+from objstore.wire.consistency.times import PROTOCOL, TO, devices_in, response_line, timestamp_in
 from objstore.wire.object_read import CHANGED, WRITTEN
 
 
@@ -74,10 +75,17 @@ def times_response(context: ObjectContext, address: ObjectAddress) -> Response:
 class RepairPushHandler:
     """The handler of SPREAD."""
 
-    def __init__(self, context: ObjectContext, sender: SsyncSender, withdrawals: AbortedWrites) -> None:
+    def __init__(
+        self,
+        context: ObjectContext,
+        sender: SsyncSender,
+        withdrawals: AbortedWrites,
+        fragments: FragmentSpread | None = None,
+    ) -> None:
         self._context = context
         self._sender = sender
         self._withdrawals = withdrawals
+        self._fragments = fragments
 
     def __call__(self, request: Request) -> Response:
         """Pushes the object to the drives that the request names. Raises BadRequest, UnknownPolicy or
@@ -87,6 +95,11 @@ class RepairPushHandler:
         if not targets:
             raise BadRequest(f"{TO}: expected drive IDs")
         check = partial(self._context.threads.check, address.device)
+        scheme = self._context.schemes.get(address.policy_index)
+        if self._fragments is not None and scheme is not None:
+            version = timestamp_in({WRITTEN: request.header(WRITTEN) or ""}, WRITTEN)
+            repaired = unless_stalled(partial(self._fragments.push, scheme, address, targets, version), check)
+            return Response(HTTPStatus.OK, {TO: ",".join(map(str, repaired))})
         return unless_stalled(partial(self._push, address, targets), check)
 
     def _push(self, address: ObjectAddress, targets: Iterable[int]) -> Response:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from objstore.core.policy import Policies
+from objstore.core.policy import Policy
 from objstore.ring.formats.ring_file import RingFileError
 from objstore.ring.model import Device, ReplicaLocation, Ring
 from objstore.ring.policy_rings import policy_ring
@@ -67,7 +67,7 @@ class ObjectRings:
     """
 
     swift_dir: Path
-    policies: Policies
+    policies: Iterable[Policy]
     seen: dict[int, Ring] = field(default_factory=dict)
 
     def __post_init__(self) -> None:

@@ -96,12 +96,7 @@ class UnchangedPartitions:
         """Checks the peers' change tokens, and forgets the partitions that have changed."""
 
         def ask(node: ReplicaLocation, partition: int, question: bytes) -> Reply | NodeFailure:
-            absent = absences.of(node)
-            if absent is not None:
-                return absent
-            response = calls.stamps(node, job.policy_index, partition, question)
-            absences.note(node, response if isinstance(response, NodeFailure) else None)
-            return response
+            return absences.call(node, partial(calls.stamps, node, job.policy_index, partition, question))
 
         return self._caches[job.device, job.policy_index].compare(job.partitions, ask)
 

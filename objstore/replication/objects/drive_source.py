@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from objstore.core.hashing import HashSecrets
@@ -12,13 +12,15 @@ from objstore.replication.objects.ssync_sender import BLOCK_BYTES, SsyncPartitio
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import Engine
-from objstore.storage.replicas import DamagedObject, OpenReplica
+from objstore.storage.engine import Engine, StoredPartition
+from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica
+from objstore.wire.fragments import Fragment
 
 _log = logging.getLogger("objstore.replication")
 SMALL_BODY_BYTES = 1 << 16
 """A body up to this size is read as short work."""
 SLOWEST_READ_BYTES = 4096
+_SUFFIXES_AT_ONCE = 32
 
 
 class BandwidthLimit:
@@ -59,12 +61,12 @@ class DriveSource:
     _blocks: list[memoryview] = field(default_factory=list)
     """At most one buffer, allocated on first use. Fresh memory for each read would cost more than the read."""
 
-    def open(self, hash_hex: str) -> OpenReplica | None:
+    def open(self, hash_hex: str, fragment: Fragment | None = None) -> OpenReplica | None:
         partition = self.engine.partition(self.device, self.subject.policy_index, self.subject.partition)
         try:
-            return self.threads.run(self.device, partition.open_replica, hash_hex)
+            return self.threads.run(self.device, partition.open_replica, hash_hex, fragment)
         except DamagedObject as error:
-            self._quarantine(hash_hex, error.reason)
+            self._quarantine(hash_hex, fragment, error.reason)
             return None
 
     def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
@@ -83,9 +85,21 @@ class DriveSource:
 
     def damaged(self, opened: OpenReplica) -> None:
         parts = opened.name.split("/", 3)[1:]
-        self._quarantine(self.secrets.hash_path(*parts), "the body does not match its metadata")
+        self._quarantine(self.secrets.hash_path(*parts), opened.fragment, "the body does not match its metadata")
 
-    def _quarantine(self, hash_hex: str, reason: str) -> None:
+    def _quarantine(self, hash_hex: str, fragment: Fragment | None, reason: str) -> None:
         address = ObjectAddress(self.device, self.subject.partition, self.subject.policy_index, "", hash_hex)
-        place = self.threads.run(self.device, self.engine.quarantine, address)
+        place = self.threads.run(self.device, self.engine.quarantine, address, *(fragment[:2] if fragment else ()))
         _log.error("device=%s hash=%s: quarantined as %s: %s", self.device, hash_hex, place, reason)
+
+
+def inventories(
+    threads: DeviceThreads, device: str, partition: StoredPartition, suffixes: Sequence[str]
+) -> Iterator[tuple[str, list[ObjectReplica]]]:
+    """Lazily yields each suffix with its objects. It reads several suffixes per call to the drive's thread."""
+
+    def read(some: Sequence[str]) -> list[tuple[str, list[ObjectReplica]]]:
+        return [(suffix, partition.inventory(suffix)) for suffix in some]
+
+    for first in range(0, len(suffixes), _SUFFIXES_AT_ONCE):
+        yield from threads.run(device, read, suffixes[first : first + _SUFFIXES_AT_ONCE])

@@ -93,7 +93,7 @@ class RecordSession:
         has_records = records.HEADER in session.headers
         is_possible = has_records or len(self.offers) == 1
         try:
-            if has_records and not _is_ready(session):
+            if has_records and not is_ready(session):
                 return SsyncResult(failure=NodeFailure(f"{name_of(node)}: busy with other transfers", BUSY))
             wanted, pairs = self._exchange(session, self.offers if is_possible else {}, has_records)
             session.send(ssync.encode(ssync.UPDATES_START))
@@ -134,7 +134,7 @@ class RecordSession:
         while done < len(ordered):
             some = ordered[done : done + FRAME_RECORDS]
             frame = source.threads.read(source.device, _read_frame, self.packed, some, wanted)
-            _send_frame(session, frame.content, source)
+            send_frame(session, frame.content, source)
             done, sent = done + frame.count, sent + frame.sent
             others += frame.others
         for partition, hash_hex in others:
@@ -145,7 +145,7 @@ class RecordSession:
         return sent
 
 
-def _is_ready(session: DuplexRequest) -> bool:
+def is_ready(session: DuplexRequest) -> bool:
     """Waits until the peer has reserved its drive, or reports that it is busy. Raises BadLine or PeerError."""
     line = session.read_line() or session.read_line()  # The response begins with an empty line.
     if line not in (records.READY, records.BUSY):
@@ -156,19 +156,27 @@ def _is_ready(session: DuplexRequest) -> bool:
 
 def _requested(session: DuplexRequest, offers: Offers) -> Iterator[_Request]:
     """Sends the offers, and yields the peer's requests. Raises BadLine or PeerError."""
+    lines = {partition: [(each.hash_hex, _offer_of(each)) for each in some] for partition, some in offers.items()}
+    offered = {each.hash_hex: (partition, each) for partition, replicas in offers.items() for each in replicas}
+    return ((*offered[parts.hash_hex], parts) for parts in exchange_record_offers(session, lines))
+
+
+def exchange_record_offers(
+    session: DuplexRequest, offers: Mapping[str, Sequence[tuple[str, str]]]
+) -> Iterator[WantedParts]:
+    """Works like _requested(), given pairs of a hash and its offer by partition."""
     lines = [
-        (partition, replicas[first : first + records.OFFERS_PER_LINE])
-        for partition, replicas in offers.items()
-        for first in range(0, len(replicas), records.OFFERS_PER_LINE)
+        (partition, pairs[first : first + records.OFFERS_PER_LINE])
+        for partition, pairs in offers.items()
+        for first in range(0, len(pairs), records.OFFERS_PER_LINE)
     ]
     session.send(ssync.encode(ssync.MISSING_START))
-    for partition, replicas in lines:
-        session.send(ssync.encode(records.encode_offers(partition, map(_offer_of, replicas))))
+    for partition, pairs in lines:
+        session.send(ssync.encode(records.encode_offers(partition, [offer for _, offer in pairs])))
     session.send(ssync.encode(ssync.MISSING_END))
     expect(session, ssync.MISSING_START)
-    for partition, replicas in lines:
-        wanted = records.parse_wanted(session.read_line(), [each.hash_hex for each in replicas])
-        yield from ((partition, each, parts) for each, parts in zip(replicas, wanted, strict=True) if parts is not None)
+    for _, pairs in lines:
+        yield from filter(None, records.parse_wanted(session.read_line(), [hash_hex for hash_hex, _ in pairs]))
     expect(session, ssync.MISSING_END)
 
 
@@ -183,7 +191,7 @@ def _offer_of(replica: ObjectReplica) -> str:
     return Offer(replica.hash_hex, *replica.times).line()
 
 
-def _send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:
+def send_frame(session: DuplexRequest, content: bytes, source: DriveSource) -> None:
     if content:
         session.send(ssync.encode(f"{records.RECORDS}{len(content)}"))
     rest = memoryview(content)
@@ -199,7 +207,7 @@ def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wante
     frame, pieces, size_bytes = _Frame(b"", 0, 0, []), [], 0
     for (partition, hash_hex), found in zip(objects, packed.read(objects), strict=True):
         frame.count += 1
-        encoded = None if found is None else _encoded(found, wanted[hash_hex])
+        encoded = None if found is None else encode_wanted(found, wanted[hash_hex])
         if encoded is None or size_bytes + len(encoded) > records.FRAME_BYTES_MAX:
             frame.others.append((partition, hash_hex))
             continue
@@ -212,7 +220,7 @@ def _read_frame(packed: PackedObjects, objects: Sequence[tuple[str, str]], wante
     return frame
 
 
-def _encoded(found: Sequence[ReplicatedRecord], wanted: WantedParts) -> bytes | None:
+def encode_wanted(found: Sequence[ReplicatedRecord], wanted: WantedParts) -> bytes | None:
     """Returns the wanted records of an object, or None if one exceeds their format."""
     encoded = b""
     for record in found:

@@ -11,7 +11,7 @@ from objstore.runtime.checksum import crc32c, parse_crc
 from objstore.storage.engine import CRC_HEADER
 from objstore.storage.fragments import parts_to_verify
 from objstore.storage.memory.stored_partition import MemoryPartition
-from objstore.storage.packing import DIGEST_BYTES, records_of
+from objstore.storage.packing import DIGEST_BYTES, records_of, without_indexes
 from objstore.storage.replicas import DamagedObject, ObjectReplica, OpenReplica, ScrubResult
 from objstore.wire.replication.records import ReplicatedRecord
 
@@ -29,7 +29,7 @@ class MemoryPacking:
 
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
         for partition in partitions:
-            hashes = sorted(self.hashes(str(partition)).items())
+            hashes = sorted(without_indexes(self.hashes(str(partition))).items())
             yield blake2b(ascii(hashes).encode(), digest_size=DIGEST_BYTES).digest()
 
     def inventory(self, partition: str) -> list[ObjectReplica]:

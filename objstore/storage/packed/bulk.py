@@ -19,7 +19,7 @@ from objstore.storage.packed.hashes import expired_keys
 from objstore.storage.packed.objects import ObjectParts, file_names
 from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, entries_of, names_of
 from objstore.storage.packed.view import LogView
-from objstore.storage.packing import DIGEST_BYTES, records_of
+from objstore.storage.packing import DIGEST_BYTES, records_of, without_indexes
 from objstore.storage.reclaim import CleaningRules
 from objstore.storage.replicas import DamagedObject, ObjectReplica, ScrubResult, replica_of
 from objstore.storage.resolve import DATA, resolve
@@ -49,7 +49,7 @@ class BulkAccess:
             sums = (0, 0) if space is None else space[0].sums(*space[1:])
             hashes = self._file_hashes(partition)
             # Files that have changed in between yield a digest that no other replica has.
-            state = sums, sorted(hashes.items()), b"" if hashes == before else os.urandom(DIGEST_BYTES)
+            state = sums, sorted(without_indexes(hashes).items()), b"" if hashes == before else os.urandom(DIGEST_BYTES)
             yield blake2b(repr(state).encode(), digest_size=DIGEST_BYTES).digest()
 
     def inventory(self, partition: str) -> list[ObjectReplica]:

@@ -8,6 +8,7 @@ A position in a log is the number of a volume, shifted by OFFSET_BITS, plus an o
 
 from __future__ import annotations
 
+import re
 import struct
 from collections.abc import Collection
 from hashlib import md5
@@ -23,6 +24,7 @@ ENTRY = struct.Struct("<QIIQB")
 ENTRY_BYTES = ENTRY.size
 NAME_SIZE_AT = ENTRY_BYTES - 1
 NAME_BYTES_MAX = 255
+_FRAGMENT_INDEX = re.compile(rb"#[0-9]+")
 
 
 class Entry(NamedTuple):
@@ -72,7 +74,12 @@ def applied(row: bytes, kind: int, entry: bytes) -> bytes:
 
 
 def fingerprint(key: bytes, row: bytes) -> int:
-    """Returns 63 bits that depend on an object's key and on the names of its records, but not on their positions."""
+    """Returns 63 bits that depend on an object's key and on the names of its records, but not on their positions.
+
+    They do not depend on the indexes of fragments either, so that all members of a partition have the same.
+    """
     is_single = len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]
     names = row[ENTRY_BYTES:] if is_single else " ".join(sorted(entries_of(row))).encode()
+    if b"#" in names:
+        names = _FRAGMENT_INDEX.sub(b"#", names)
     return int.from_bytes(md5(key + names, usedforsecurity=False).digest()[:8]) >> 1

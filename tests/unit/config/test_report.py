@@ -188,7 +188,7 @@ def test_the_entry_point_of_a_daemon_is_all_that_its_section_needs(report):
 
 def test_keys_of_swift_without_effect_are_noted_and_its_daemons_are_accepted(report):
     text = GOOD.replace("bind_port", "log_statsd_label_mode = x\nbind_port")
-    assert report(text + "[object-reconstructor]\nconcurrency = 1\n[proxy-server:policy:1]\nx = 1\n") == [
+    assert report(text + "[object-relinker]\nconcurrency = 1\n[proxy-server:policy:1]\nx = 1\n") == [
         "F:2: [DEFAULT] log_statsd_label_mode is a setting of Swift that has no effect here",
     ]
 

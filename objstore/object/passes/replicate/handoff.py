@@ -14,16 +14,19 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
+from typing import Protocol
 
 from objstore.daemon.pass_ import FAILURES
 from objstore.object.passes.replicate.timeouts import TimedOutServers
-from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
+from objstore.object.passes.replicate.transfer import TransferResult
+from objstore.replication.objects.drive_source import inventories
 from objstore.replication.objects.plan import batches, confirmations_needed, removable
 from objstore.replication.objects.ssync_sender import SsyncPartition
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import DriveDirectories
-from objstore.storage.engine import StoredPartition
+from objstore.storage.engine import Engines, StoredPartition
 from objstore.storage.outbox.intent_markers import boot_id, unsafe_since
 from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica
@@ -31,6 +34,21 @@ from objstore.storage.replicas import ObjectReplica
 LOCK_TIMEOUT_S = 5.0
 CONFIRMED_AT_ONCE = 500
 """The number of a handoff's objects per batch. A primary opens and syncs each one before it confirms the batch."""
+
+
+class Confirming(Protocol):
+    """The transfers of the replicator or the reconstructor."""
+
+    @property
+    def engines(self) -> Engines: ...
+
+    @property
+    def threads(self) -> DeviceThreads: ...
+
+    def confirm(
+        self, node: ReplicaLocation, device: str, subject: SsyncPartition, batch: Sequence[ObjectReplica]
+    ) -> TransferResult:
+        """Pushes what a primary lacks of these objects. It confirms those of which it then has all that it should."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +63,7 @@ class Handoff:
     subject: SsyncPartition
     drive: DriveDirectories
     fs: Fs
-    transfers: ObjectTransfers
+    transfers: Confirming
     absences: TimedOutServers
     counts: Counter[str]
     note: Callable[[TransferResult], None]
@@ -85,7 +103,7 @@ class Handoff:
         if packed is not None and threads.run(self.device, packed.is_all_packed, self.subject.partition):
             return
         seen = {replica.hash_hex for replica in replicas}
-        found = self.transfers.inventories(self.device, partition, threads.run(self.device, partition.suffixes))
+        found = inventories(threads, self.device, partition, threads.run(self.device, partition.suffixes))
         others = ((suffix, [each for each in listed if each.hash_hex not in seen]) for suffix, listed in found)
         yield from batches(others, CONFIRMED_AT_ONCE)
 

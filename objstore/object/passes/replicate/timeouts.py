@@ -5,12 +5,15 @@ Otherwise, a pass over a thousand partitions would wait a thousand times for the
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.clock import Clock
 
+T = TypeVar("T")
 PAUSE_S = 30.0
 """The time after which a server that timed out is tried again."""
 
@@ -26,6 +29,14 @@ class TimedOutServers:
             self._until[node.replication_address] = self.clock.monotonic() + PAUSE_S
         else:
             self._until.pop(node.replication_address, None)
+
+    def call(self, node: ReplicaLocation, request: Callable[[], T | NodeFailure]) -> T | NodeFailure:
+        """Makes a request unless the server is being skipped, and records its result."""
+        if (absent := self.of(node)) is not None:
+            return absent
+        response = request()
+        self.note(node, response if isinstance(response, NodeFailure) else None)
+        return response
 
     def of(self, node: ReplicaLocation) -> NodeFailure | None:
         """Returns the reason to skip a server, or None if it may be used."""

@@ -21,7 +21,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.peers.failure import NodeFailure, name_of
 from objstore.peers.object_replication import ReplicateCalls
 from objstore.replication.objects.bulk_push import BulkPush, PushResult
-from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource
+from objstore.replication.objects.drive_source import BandwidthLimit, DriveSource, inventories
 from objstore.replication.objects.plan import SMALL_BYTES, SMALL_OBJECTS, batches
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.objects.ssync_sender import SsyncPartition, SsyncResult, SsyncSender
@@ -37,7 +37,6 @@ from objstore.storage.replicas import ObjectReplica
 
 _log = logging.getLogger("objstore.object-replicator")
 USE_SSYNC = NodeFailure("rsync is unavailable")
-_SUFFIXES_AT_ONCE = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,13 +142,8 @@ class ObjectTransfers:
     def inventories(
         self, device: str, partition: StoredPartition, suffixes: Sequence[str]
     ) -> Iterator[tuple[str, list[ObjectReplica]]]:
-        """Lazily yields each suffix with its objects. It reads several suffixes per call to the drive's thread."""
-
-        def read(some: Sequence[str]) -> list[tuple[str, list[ObjectReplica]]]:
-            return [(suffix, partition.inventory(suffix)) for suffix in some]
-
-        for first in range(0, len(suffixes), _SUFFIXES_AT_ONCE):
-            yield from self.threads.run(device, read, suffixes[first : first + _SUFFIXES_AT_ONCE])
+        """Lazily yields each suffix with its objects."""
+        return inventories(self.threads, device, partition, suffixes)
 
     def forget_failures(self) -> None:
         """Forgets which peers lack rsync, so that the next pass tries it again."""

@@ -1,0 +1,71 @@
+"""The handler of the REPLICATE requests with which reconstructors survey this drive (wire/replication/fragments.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from objstore.core.errors import BadRequest
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response
+from objstore.object.context import ObjectContext
+from objstore.replication.fragments.local import LocalFragments
+from objstore.storage.address import is_partition
+from objstore.wire.consistency.times import TO, devices_in
+from objstore.wire.header_values import Header
+from objstore.wire.replication import fragments
+
+_SUFFIXES_MAX = 4096
+
+
+def is_survey(header: Header) -> bool:
+    return header("content-type") in (fragments.SUMMARIES, fragments.INVENTORY, fragments.RECORDS)
+
+
+def respond_to_survey(context: ObjectContext, request: Request) -> Response:
+    """Handles a request. Raises BadRequest, UnknownPolicy or DeviceUnavailable."""
+    path, kind = request.backend_path(2, 2), request.header("content-type") or ""
+    if not is_partition(path.partition):
+        raise BadRequest(f"Invalid partition: {path.partition}")
+    policy_index, partition = context.policy_index(request), int(path.partition)
+    local = LocalFragments(context.engines[policy_index], path.device, policy_index)
+    body, read = request.body.read(fragments.REQUEST_BYTES + 1), context.threads.read
+    if kind == fragments.SUMMARIES:
+        content = _summaries(context, local, fragments.parse_slots(body), request.header(TO))
+    elif kind == fragments.INVENTORY:
+        content = read(path.device, _inventory, local, partition, fragments.parse_words(body, 3, _SUFFIXES_MAX))
+    else:
+        content = read(path.device, _records, local, partition, fragments.parse_words(body, 32, fragments.RECORDS_MAX))
+    return Response(HTTPStatus.OK, {"content-type": kind}, content)
+
+
+def _summaries(
+    context: ObjectContext, local: LocalFragments, indexes: Mapping[int, int], requester: str | None
+) -> bytes:
+    devices, established = devices_in(requester), context.placement.established_primary
+    if len(devices) != 1:
+        raise BadRequest(f"{TO} is {requester!r:.40}; expected the ID of one drive")
+    knowing = {each for each in indexes if established(local.policy_index, each, devices[0]) is not None}
+
+    def in_sync() -> set[int]:
+        state = context.votes[local.policy_index].ballot(local.device)
+        return {each for each in indexes if state is None or str(each) in state.partitions}
+
+    def read() -> bytes:
+        before, found = in_sync(), local.summaries(indexes, context.clock)
+        counted = before & in_sync()
+        return fragments.encode_summaries(
+            summary._replace(is_in_sync=each in counted, knows_requester=each in knowing)
+            for each, summary in found.items()
+        )
+
+    return context.threads.read(local.device, read)
+
+
+def _inventory(local: LocalFragments, partition: int, suffixes: list[str]) -> bytes:
+    return fragments.encode_inventory(local.inventory(partition, suffixes))
+
+
+def _records(local: LocalFragments, partition: int, hashes: list[str]) -> bytes:
+    first = (some[0] for some in local.records(partition, hashes).values())
+    return b"".join([each.encode() or b"" for each in first if each.method == "PUT"])

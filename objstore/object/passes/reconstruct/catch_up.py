@@ -1,0 +1,130 @@
+"""Decides when a stale member of an erasure-coded partition is in sync again (replication/backfill.py).
+
+The other members' reconstructors rebuild its fragments. The member itself surveys them, and is in sync when it has its
+own fragment of everything that they have (replication/fragments/plan.py). It must hear from every member, or from k
+in-sync members if no replica is moving: those include one of every quorum to which it can have belonged. It counts only
+members that regard it as a primary, because their proxies could otherwise still acknowledge writes without it.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import chain
+
+from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.consistency.quorum import fragment_read_quorum
+from objstore.core.errors import DomainError
+from objstore.object.passes.drive_jobs import groups
+from objstore.object.passes.reconstruct.transfers import FragmentTransfers
+from objstore.peers.failure import NodeFailure
+from objstore.replication.backfill import StalePartitions
+from objstore.replication.fragments.local import LocalFragments
+from objstore.replication.fragments.plan import ObjectState, index_of, is_caught_up
+from objstore.ring.model import ReplicaLocation
+from objstore.runtime.clock import Clock
+from objstore.wire.replication.fragments import PARTITIONS_MAX, FragmentSummary
+
+_log = logging.getLogger("objstore.object-reconstructor")
+_OF_SWIFT = FragmentSummary(b"", b"", is_in_sync=True, knows_requester=True)
+"""A Swift server gives no guarantee, and the cluster's guarantees exclude it."""
+
+Summaries = Mapping[int, FragmentSummary]
+"""The summaries of one partition, by the drive IDs of the members that count."""
+
+
+@dataclass(frozen=True, slots=True)
+class CatchUpCheck:
+    """The check for one policy."""
+
+    transfers: FragmentTransfers
+    policy_index: int
+    clock: Clock
+
+    def __call__(self, lacking: StalePartitions, partitions: Sequence[int]) -> set[int]:
+        """Returns the partitions for which the drive is now in sync. Raises OSError."""
+        device = lacking.ring.devices[lacking.own]
+        assert device is not None
+        local, found = self.transfers.local(device.device, self.policy_index), set[int]()
+        try:
+            for some in groups(partitions, PARTITIONS_MAX):
+                found |= self._check(local, lacking.own, {each: lacking.ring.members(each) for each in some})
+        except DomainError as error:
+            raise OSError(str(error)) from None
+        return found
+
+    def _check(self, local: LocalFragments, own_id: int, members: Mapping[int, Sequence[ReplicaLocation]]) -> set[int]:
+        own = {each: next(node for node in nodes if node.id == own_id) for each, nodes in members.items()}
+        heard = {
+            each: found for each, found in self._ask(own_id, members).items() if self._suffice(members[each], found)
+        }
+        indexes = {each: index_of(own[each]) for each in heard}
+        mine = self.transfers.threads.run(local.device, local.summaries, indexes, self.clock) if heard else {}
+        equal = {each for each in mine if all(other.digest == mine[each].digest for other in heard[each].values())}
+        # Equal digests may hide fragments with the wrong index, so they spare only an empty partition the survey.
+        equal = self.transfers.threads.run(local.device, _empty, local, equal)
+        surveyed = {
+            each: members[each]
+            for each in heard
+            if each not in equal and self._has_everything(local, each, own[each], members[each], heard[each])
+        }
+        # A member may have lost its data during the survey.
+        again = self._ask(own_id, surveyed)
+        return equal | {each for each in again if _in_sync(again[each]) >= _in_sync(heard[each])}
+
+    def _ask(self, own_id: int, members: Mapping[int, Sequence[ReplicaLocation]]) -> dict[int, Summaries]:
+        responses = self.transfers.summaries(self.policy_index, own_id, members)
+        found: dict[int, dict[int, FragmentSummary]] = {each: {} for each in members}
+        for number, response in responses.items():
+            if isinstance(response, NodeFailure):
+                _log.warning("backfill: %s", response.reason)
+                continue
+            for partition, nodes in members.items():
+                summary = _OF_SWIFT if response is None else response.get(partition)
+                if summary is not None and summary.knows_requester and any(node.id == number for node in nodes):
+                    found[partition][number] = summary
+        return dict(found)
+
+    def _suffice(self, members: Sequence[ReplicaLocation], heard: Summaries) -> bool:
+        if len(heard) == len(members) - 1:
+            return True
+        is_moving = any(each.shares is not None for each in members)
+        return not is_moving and len(_in_sync(heard)) >= fragment_read_quorum(self.transfers.schemes[self.policy_index])
+
+    def _has_everything(
+        self,
+        local: LocalFragments,
+        partition: int,
+        own: ReplicaLocation,
+        members: Sequence[ReplicaLocation],
+        heard: Summaries,
+    ) -> bool:
+        scheme, slots = self.transfers.schemes[self.policy_index], replica_slots_of(members)
+        in_sync = {each.index or 0 for each in members if each.id in _in_sync(heard)}
+        survey = self.transfers.survey(
+            local, partition, own, [each for each in members if each.id in heard or each is own]
+        )
+        survey.compare()
+
+        def has(state: ObjectState) -> bool:
+            return is_caught_up(scheme, slots, state, own, in_sync)
+
+        for states in chain(survey.absent(), survey.differing()):
+            behind = {each.hash_hex: each for each in states if not has(each)}
+            if behind:
+                # A write in flight may have reached the other members first.
+                now = self.transfers.threads.run(local.device, local.holdings, partition, list(behind))
+                if not all(
+                    has(each._replace(held={**each.held, own.id: now[each.hash_hex]})) for each in behind.values()
+                ):
+                    return False
+        return not survey.failures
+
+
+def _empty(local: LocalFragments, partitions: set[int]) -> set[int]:
+    return {each for each in partitions if not local.partition(each).suffixes()}
+
+
+def _in_sync(heard: Summaries) -> set[int]:
+    return {number for number, summary in heard.items() if summary.is_in_sync}

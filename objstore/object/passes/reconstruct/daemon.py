@@ -1,0 +1,374 @@
+"""The object reconstructor, which gives every primary of an erasure-coded partition its own fragment of each object.
+
+A pass has two stages. The first finds out what is missing, at a cost that follows the changes: partitions that are
+cached as in sync need a check of change tokens, changed ones an exchange of digests, and only those that differ a
+survey. The second stage repairs, in the order of how many more fragments an object can lose. It ends after a time
+budget, so that a failure during a long rebuild changes the order.
+
+A handoff copies each fragment to the primary of its index, and removes it once that has confirmed it, as the replicator
+does with objects. A crash at any point leaves too many fragments, never too few. See
+doc/decisions/0043-reconstruction.md.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import random
+from collections import Counter, deque
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+
+from objstore.core.change_tokens import is_same
+from objstore.core.errors import DeviceUnavailable, DomainError
+from objstore.daemon import recon
+from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassScope
+from objstore.object.passes.drive_jobs import (
+    ObjectBackfillJob,
+    UnavailableDriveJob,
+    backfill_jobs,
+    groups,
+    is_growing,
+    out_of_service,
+    place,
+)
+from objstore.object.passes.local_rings import LocalServer, ObjectRings
+from objstore.object.passes.reconstruct.inspection import Irregularities, WriteInspector
+from objstore.object.passes.reconstruct.jobs import (
+    FragmentHandoffJob,
+    FragmentRepairJob,
+    FragmentSurveyJob,
+    SummaryJob,
+)
+from objstore.object.passes.reconstruct.partition import MemberPartition, Urgency, tolerance_among
+from objstore.object.passes.reconstruct.prepared import PreparedVersions
+from objstore.object.passes.reconstruct.report import PROGRESS, STATS, PartitionHealth, PassFindings
+from objstore.object.passes.reconstruct.transfers import FragmentTransfers
+from objstore.object.passes.replicate.handoff import Handoff
+from objstore.object.passes.replicate.transfer import TransferResult
+from objstore.object.passes.unchanged import ObjectTokenCheckJob, UnchangedPartitions
+from objstore.peers.failure import NodeFailure
+from objstore.replication.backfill import Backfill
+from objstore.replication.fragments.plan import index_of
+from objstore.replication.fragments.push import BYTES, COPIED, REBUILT
+from objstore.replication.objects.ssync_sender import SsyncPartition
+from objstore.ring.model import ReplicaLocation, Ring
+from objstore.runtime.clock import Clock
+from objstore.runtime.disk.devices import Devices
+from objstore.runtime.disk.fs import Fs
+from objstore.storage.drive import DriveDirectories
+from objstore.wire.replication.fragments import PARTITIONS_MAX
+
+NAME = "object-reconstructor"
+REPAIR_BUDGET_S = 300.0
+REPAIR_BUDGET_FACTOR = 10
+"""The second stage may also take this many times as long as the first, which bounds the share of repeated surveys."""
+PROGRESS_EVERY_S = 5.0
+DEFERRED = "deferred"
+_log = logging.getLogger(f"objstore.{NAME}")
+
+ReconstructJob = (
+    ObjectTokenCheckJob
+    | SummaryJob
+    | FragmentSurveyJob
+    | FragmentRepairJob
+    | FragmentHandoffJob
+    | ObjectBackfillJob
+    | UnavailableDriveJob
+)
+
+
+@dataclass
+class ObjectReconstructor:
+    """The Pass of the object reconstructor.
+
+    backfills: The backfill of each erasure-coded policy, by its index.
+    memory: The recon cache, or None to keep no state and to report no progress.
+    """
+
+    transfers: FragmentTransfers
+    devices: Devices
+    rings: ObjectRings
+    here: LocalServer
+    prepared: PreparedVersions
+    backfills: Mapping[int, Backfill]
+    clock: Clock
+    memory: Path | None = None
+    fs: Fs = field(default_factory=Fs)
+    random: random.Random = field(default_factory=random.Random)
+    name: str = NAME
+
+    def __post_init__(self) -> None:
+        engines = self.transfers.engines
+        self._unchanged = UnchangedPartitions(
+            NAME, engines, self.devices, self.here, self.clock, self.random, self.memory
+        )
+        self._inspector = WriteInspector(self.clock)
+        self._first_stage: deque[ReconstructJob] = deque()
+        self._second_stage: list[FragmentRepairJob | FragmentHandoffJob] = []
+        self._findings = PassFindings(self.transfers.schemes)
+        self._scope = PassScope()
+        self._started_s = self._reported_s = self._deadline_s = -math.inf
+
+    # Job discovery
+
+    def jobs(self, scope: PassScope) -> Iterator[ReconstructJob]:
+        self._scope, self._started_s = scope, self.clock.monotonic()
+        self._first_stage, self._second_stage = deque(), []
+        self._findings = PassFindings(self.transfers.schemes)
+        self.prepared.begin_pass()
+        rings = {i: ring for i, ring in self.rings.seen.items() if i in self.transfers.schemes and scope.has_policy(i)}
+        # A node that no ring names may have an unrecognized address, and must not take itself for a handoff.
+        if not rings or not any(map(self.here.has_any_of, self.rings.seen.values())):
+            return
+        devices = [device for device in self.devices.names() if scope.has_device(device)]
+        for policy_index, ring in rings.items():
+            for device in () if is_growing(ring) else devices:
+                yield from backfill_jobs(self.backfills[policy_index], self.here, device, policy_index, ring)
+                try:
+                    yield from self._of_device(device, policy_index, ring)
+                except DeviceUnavailable:
+                    continue
+                except OSError as error:
+                    yield UnavailableDriveJob(place(device, policy_index), device, str(error))
+        yield from out_of_service(self.transfers.threads, self.here, scope, rings.values(), self.devices.all_names())
+
+    def further_jobs(self) -> Iterator[ReconstructJob]:
+        if self._first_stage:
+            while self._first_stage:
+                yield self._first_stage.popleft()
+            return
+        jobs, self._second_stage, now_s = self._second_stage, [], self.clock.monotonic()
+        self._deadline_s = now_s + max(REPAIR_BUDGET_S, REPAIR_BUDGET_FACTOR * (now_s - self._started_s))
+        self.random.shuffle(jobs)
+        yield from sorted(jobs, key=lambda job: job.urgency)
+
+    def _of_device(self, device: str, policy_index: int, ring: Ring) -> Iterator[ReconstructJob]:
+        unchanged, others, overlooked = self._unchanged.split(device, policy_index, ring, self._scope)
+        where, changed = place(device, policy_index), []
+        if unchanged:
+            yield ObjectTokenCheckJob(f"{where}: unchanged", device, policy_index, tuple(unchanged))
+        for partition in others:
+            if self._own(device, ring, partition) is None:
+                # A handoff's fragment saves a rebuild, so it comes before the objects that lack a single fragment.
+                urgency = Urgency(self.transfers.schemes[policy_index].parity_fragments - 2, True)
+                self._second_stage.append(
+                    FragmentHandoffJob(f"{where}/{partition}", device, policy_index, partition, urgency)
+                )
+            elif partition in overlooked:
+                yield FragmentSurveyJob(f"{where}/{partition}", device, policy_index, partition, overlooked[partition])
+            else:
+                changed.append(partition)
+        yield from _summary_jobs(device, policy_index, changed)
+
+    def _own(self, device: str, ring: Ring, partition: int) -> ReplicaLocation | None:
+        """Returns the drive as a member of a partition, or None if it is none."""
+        members = ring.members(partition) if partition < ring.partition_count else ()
+        return next((each for each in members if self.here.is_device(each, device)), None)
+
+    # Job execution
+
+    def run(self, job: ReconstructJob) -> Counts:
+        counts: Counter[str] = Counter()
+        if isinstance(job, ObjectBackfillJob):
+            return job.run(self.backfills[job.policy_index], self.transfers.threads)
+        if isinstance(job, UnavailableDriveJob):
+            self._fail(counts, job, job.reason)
+            return counts
+        try:
+            ring = self.rings.current(job.policy_index)
+            assert ring is not None, "a ring that has been loaded is never lost"
+            if isinstance(job, ObjectTokenCheckJob):
+                self._check_tokens(job, ring, counts)
+            elif isinstance(job, SummaryJob):
+                self._compare(job, ring, counts)
+            elif isinstance(job, FragmentHandoffJob):
+                self._revert(job, ring, counts)
+            elif (partition := self._partition(job, job.partition, ring, counts)) is not None:
+                if isinstance(job, FragmentSurveyJob):
+                    self._survey(job, partition)
+                else:
+                    self._repair(job, partition)
+        except (DomainError, OSError) as error:
+            self._fail(counts, job, str(error))
+        return +counts
+
+    def _partition(
+        self, job: SummaryJob | FragmentSurveyJob | FragmentRepairJob, number: int, ring: Ring, counts: Counter[str]
+    ) -> MemberPartition | None:
+        """Returns None if a new ring has taken the partition from the drive. The next pass then hands it off."""
+        if (own := self._own(job.device, ring, number)) is None:
+            return None
+        local = self.transfers.local(job.device, job.policy_index)
+        return MemberPartition(
+            self.transfers, local, number, own, ring.members(number), self.clock, self.random, counts
+        )
+
+    def _check_tokens(self, job: ObjectTokenCheckJob, ring: Ring, counts: Counter[str]) -> None:
+        found = self._unchanged.check(job, self.transfers.hash_calls, self.transfers.absences)
+        for failure in found.failures:
+            self._fail(counts, job, failure.reason)
+        scheme = self.transfers.schemes[job.policy_index]
+        for partition in job.partitions if found.silent else ():
+            if partition < ring.partition_count:
+                left = tolerance_among(
+                    scheme, (each for each in ring.members(partition) if each.id not in found.silent)
+                )
+                self._findings.note(job.policy_index, job.device, partition, PartitionHealth(left))
+        self._first_stage.extend(_summary_jobs(job.device, job.policy_index, sorted(found.changed)))
+        counts["unchanged"] += len(job.partitions) - len(found.changed)
+
+    def _compare(self, job: SummaryJob, ring: Ring, counts: Counter[str]) -> None:
+        """Exchanges digests, and queues a survey for each partition that differs on a member that responds."""
+        partitions = [each for number in job.partitions if (each := self._partition(job, number, ring, counts))]
+        if not partitions:
+            return
+        transfers, local = self.transfers, partitions[0].local
+        indexes = {each.number: index_of(each.own) for each in partitions}
+        mine = transfers.threads.run(job.device, local.summaries, indexes, self.clock)
+        members = {each.number: each.members for each in partitions if each.number in mine}
+        responses = transfers.summaries(job.policy_index, partitions[0].own.id, members)
+        silent = {number: each for number, each in responses.items() if isinstance(each, NodeFailure)}
+        for failure in silent.values():
+            self._fail(counts, job, failure.reason)
+        for partition in partitions:
+            number, own = partition.number, mine.get(partition.number)
+            responding = [each for each in partition.members if each.id not in silent]
+            tokens = [
+                (node, theirs.token)
+                for node in responding
+                if isinstance(response := responses.get(node.id), Mapping) and (theirs := response.get(number))
+                if own is not None and theirs.digest == own.digest
+            ]
+            is_equal = own is not None and len(tokens) == len(responding) - 1
+            found = self._inspect(partition, may_skip=True) if is_equal else None
+            if own is None or not is_equal or (found is not None and found.has_foreign):
+                key = f"{place(job.device, job.policy_index)}/{number}"
+                self._first_stage.append(FragmentSurveyJob(key, job.device, job.policy_index, number))
+                continue
+            counts["hashmatch"] += 1
+            health = PartitionHealth(tolerance_among(partition.scheme, responding))
+            self._findings.note(job.policy_index, job.device, number, health)
+            if found is not None and not found.prepared and len(responding) == len(partition.members):
+                self._remember(partition, own.token, tokens)
+
+    def _survey(self, job: FragmentSurveyJob, partition: MemberPartition) -> None:
+        before = self._token(partition)
+        found = partition.assess(job.overlooked)
+        partition.counts["surveyed"] += 1
+        self._findings.note(job.policy_index, job.device, job.partition, found.health)
+        for urgency, count in found.needs.items():
+            share = 0 if urgency.is_takeover else count
+            self._findings.total += share
+            key = f"{job.key}: tolerance {urgency.tolerance}{', takeover' if urgency.is_takeover else ''}"
+            self._second_stage.append(
+                FragmentRepairJob(key, job.device, job.policy_index, job.partition, urgency, share)
+            )
+        irregular = self._inspect(partition, may_skip=not found.has_prepared)
+        is_regular = irregular is not None and not any(irregular)
+        if is_regular and found.tokens is not None and is_same(self._token(partition), before):
+            self._remember(partition, before, found.tokens)
+
+    def _inspect(self, partition: MemberPartition, *, may_skip: bool) -> Irregularities | None:
+        """Inspects the partition's recent writes, and settles the prepared versions that are due."""
+        local = partition.local
+        inspect = partial(self._inspector.inspect, local, partition.number, index_of(partition.own), may_skip=may_skip)
+        found = self.transfers.threads.run(local.device, inspect)
+        if found is not None and found.prepared:
+            self.prepared.settle(partition, found.prepared)
+        return found
+
+    def _repair(self, job: FragmentRepairJob, partition: MemberPartition) -> None:
+        if self.clock.monotonic() > self._deadline_s:
+            partition.counts[DEFERRED] += 1
+            return
+        counted = 0
+
+        def advance(to: int) -> None:
+            nonlocal counted
+            self._findings.done += min(to, job.share) - counted
+            counted = min(to, job.share)
+            self._report_progress()
+
+        advance(0)
+        found = partition.repair(job.urgency, lambda: advance(partition.counts[REBUILT] + partition.counts[COPIED]))
+        self._findings.note(job.policy_index, job.device, job.partition, found.health)
+        advance(max(counted, job.share - found.needs[job.urgency]))  # Other nodes may have done some of it.
+
+    def _revert(self, job: FragmentHandoffJob, ring: Ring, counts: Counter[str]) -> None:
+        if job.partition >= ring.partition_count:
+            self._fail(counts, job, "the ring has no such partition, so it is skipped")
+            return
+        if self._own(job.device, ring, job.partition) is not None:
+            return
+
+        def note(result: TransferResult) -> None:
+            counts.update(result.counts)
+            if result.failure is not None:
+                self._fail(counts, job, result.failure.reason)
+
+        subject, drive = SsyncPartition(job.policy_index, str(job.partition)), self.devices.path(job.device)
+        transfers = self.transfers
+        handoff = Handoff(
+            job.device, subject, DriveDirectories(drive), self.fs, transfers, transfers.absences, counts, note
+        )
+        handoff.revert(ring.members(job.partition), handoff_delete=0)
+
+    def _token(self, partition: MemberPartition) -> bytes:
+        local = partition.local
+        tokens = partial(local.engine.change_tokens, local.device, local.policy_index, (partition.number,))
+        return self.transfers.threads.run(local.device, tokens, self.clock.now().seconds)[0]
+
+    def _remember(
+        self, partition: MemberPartition, own: bytes, others: Sequence[tuple[ReplicaLocation, bytes]]
+    ) -> None:
+        if (cache := self._unchanged.cache(partition.local.device, partition.local.policy_index)) is not None:
+            cache.note(partition.number, own, others)
+
+    def _fail(self, counts: Counter[str], job: PassJob, reason: str) -> None:
+        counts[FAILURES] += 1
+        _log.warning("job=%s: %s", job.key, reason)
+
+    # Reporting
+
+    def _report_progress(self) -> None:
+        """Writes the progress and the current tolerance every few seconds, because a pass may take hours."""
+        if self.memory is None or not self._scope.is_everything:
+            return
+        if self.clock.monotonic() - self._reported_s < PROGRESS_EVERY_S:
+            return
+        self._reported_s = self.clock.monotonic()
+        policies, progress = self._findings.policies(), self._findings.progress(self.clock.now().seconds)
+
+        def entries(known: Mapping[str, object]) -> dict[str, object]:
+            stats = known.get(STATS)
+            return {STATS: {**(stats if isinstance(stats, dict) else {}), "policies": policies}, PROGRESS: progress}
+
+        with suppress(OSError):  # The runner logs it if the recon cache cannot be written.
+            self.transfers.threads.run("", recon.change, recon.recon_file(self.memory, "object"), entries)
+
+    def finished(self, report: PassReport) -> Mapping[str, object]:
+        self._unchanged.save(self.transfers.threads)
+        if not self.transfers.schemes:
+            return {}
+        for policy in self.rings.policies:
+            self.rings.current(policy.index)
+        if not self._scope.is_everything:
+            return {}
+        counted = {name: count for name, count in report.counts.items() if name != FAILURES}
+        stats = dict.fromkeys((REBUILT, COPIED, BYTES), 0) | counted | {"failure": report.counts.get(FAILURES, 0)}
+        ended_s = report.started_s + report.elapsed_s
+        return {
+            STATS: {**stats, "start": report.started_s, "policies": self._findings.policies()},
+            PROGRESS: self._findings.progress(ended_s),
+            "object_reconstruction_time": report.elapsed_s / 60,
+            "object_reconstruction_last": ended_s,
+        }
+
+
+def _summary_jobs(device: str, policy_index: int, partitions: Sequence[int]) -> Iterator[SummaryJob]:
+    for some in groups(partitions, PARTITIONS_MAX):
+        yield SummaryJob(f"{place(device, policy_index)}: {some[0]} and others", device, policy_index, some)

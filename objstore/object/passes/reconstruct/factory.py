@@ -1,0 +1,69 @@
+"""Construction of the object reconstructor, with its clients, from its settings."""
+
+from __future__ import annotations
+
+from objstore.config.settings import reads
+from objstore.consistency.sync_state import SyncStateStore
+from objstore.core.policy import policy_directory
+from objstore.daemon.context import DaemonContext
+from objstore.http.client.api import ConnectionPool
+from objstore.object.passes.local_rings import LocalServer, ObjectRings
+from objstore.object.passes.reconstruct.catch_up import CatchUpCheck
+from objstore.object.passes.reconstruct.daemon import NAME, ObjectReconstructor
+from objstore.object.passes.reconstruct.prepared import PreparedVersions
+from objstore.object.passes.reconstruct.settings import ObjectReconstructorSettings
+from objstore.object.passes.reconstruct.transfers import FragmentTransfers
+from objstore.object.passes.replicate.timeouts import TimedOutServers
+from objstore.peers.exchange import BackendCaller
+from objstore.peers.fragment_calls import FragmentCalls
+from objstore.peers.node_client import NodeClient, Timeouts
+from objstore.peers.object_replication import ReplicateCalls
+from objstore.replication.backfill import Backfill
+from objstore.replication.objects.drive_source import BandwidthLimit
+from objstore.replication.objects.ssync_sender import SsyncSender
+from objstore.ring.part_powers import part_powers
+from objstore.runtime import green
+from objstore.runtime.disk.device_threads import DeviceThreads
+from objstore.runtime.disk.green_fs import GreenFs
+from objstore.runtime.net.interfaces import local_addresses
+from objstore.storage.engines import EngineContext, engines_for
+
+
+@reads(ObjectReconstructorSettings)
+def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectReconstructor:
+    settings, cluster, devices, clock = context.settings, context.cluster, context.devices, context.clock
+    fs, pool = GreenFs(), ConnectionPool()
+    powers = part_powers(cluster.swift_dir, cluster.policies)
+    storage = EngineContext(devices, cluster.secrets, clock, fs, settings.reclaim_age, part_power=powers)
+    caller = BackendCaller(pool, settings.conn_timeout, settings.node_timeout)
+    client = NodeClient(NAME, Timeouts(settings.conn_timeout, settings.http_timeout), pool=pool)
+    schemes = {policy.index: policy.erasure for policy in cluster.policies if policy.erasure is not None}
+    transfers = FragmentTransfers(
+        schemes,
+        engines_for(cluster.policies, storage) if schemes else {},
+        cluster.secrets,
+        DeviceThreads(settings.threads_per_disk, devices.root),
+        ReplicateCalls(client),
+        FragmentCalls(client, caller, settings.node_timeout),
+        SsyncSender(caller, settings.node_timeout, settings.http_timeout),
+        TimedOutServers(clock),
+        BandwidthLimit(settings.kb_per_second, clock, green.sleep) if settings.kb_per_second else None,
+    )
+
+    def backfill(policy_index: int) -> Backfill:
+        datadir = policy_directory("objects", policy_index)
+        states = SyncStateStore(devices.root, settings.recon_directory, datadir, clock, settings.reclaim_age)
+        return Backfill(states, fs, clock, verify=CatchUpCheck(transfers, policy_index, clock))
+
+    return ObjectReconstructor(
+        transfers,
+        devices,
+        # A cluster without erasure coding pays for no further copy of its rings.
+        ObjectRings(cluster.swift_dir, cluster.policies if schemes else ()),
+        LocalServer(local_addresses(context.address[0]), context.address[1]),
+        PreparedVersions(clock, settings.commit_window),
+        {policy_index: backfill(policy_index) for policy_index in schemes},
+        clock,
+        settings.recon_directory,
+        fs,
+    )

@@ -1,0 +1,50 @@
+"""The jobs of the reconstructor, apart from those that it shares with the replicator (../drive_jobs.py)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from objstore.daemon.pass_ import PassJob
+from objstore.object.passes.reconstruct.partition import Urgency
+
+
+@dataclass(frozen=True, slots=True)
+class SummaryJob(PassJob):
+    """An exchange of digests for partitions whose members probably match."""
+
+    policy_index: int
+    partitions: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class FragmentSurveyJob(PassJob):
+    """The survey of a partition whose members differ.
+
+    overlooked: The suffixes with out-of-band changes, whose cached hashes are invalid.
+    """
+
+    policy_index: int
+    partition: int
+    overlooked: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class FragmentRepairJob(PassJob):
+    """The repairs of one partition that are at least this urgent.
+
+    share: The number of fragments that it adds to the node's progress.
+    """
+
+    policy_index: int
+    partition: int
+    urgency: Urgency
+    share: int
+
+
+@dataclass(frozen=True, slots=True)
+class FragmentHandoffJob(PassJob):
+    """The move of a partition of which the drive is no member."""
+
+    policy_index: int
+    partition: int
+    urgency: Urgency

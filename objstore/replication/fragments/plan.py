@@ -1,0 +1,180 @@
+"""The decisions of fragment repair for one object, from what the members of its partition have. Pure.
+
+Every member that has the newest committed version or tombstone can bring it to the others. A member that has the very
+fragment that is missing copies it, and no other member rebuilds it. Otherwise the work is the *share* of one of the
+members, which the partition's number selects, and the others do it only after their own shares.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence, Set
+from typing import NamedTuple
+
+from objstore.consistency.fragment_quorum import FragmentQuorum
+from objstore.consistency.joint_quorum import ReplicaSlots
+from objstore.consistency.quorum import fragment_read_quorum
+from objstore.core.policy import ErasureScheme
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.fragments import Fragment
+from objstore.wire.replication.fragments import Holding
+
+NOTHING = Holding()
+
+
+def index_of(member: ReplicaLocation) -> int:
+    """Returns the index of the fragments that belong on a member. Both members of a moving replica have the same."""
+    index = member.index if member.shares is None else member.shares
+    assert index is not None, "a handoff has no index"
+    return index
+
+
+class ObjectState(NamedTuple):
+    """What the members that have responded have of one object.
+
+    held: The holdings, by drive ID. A member without an entry has not told what it has, as Swift's servers do not.
+    """
+
+    hash_hex: str
+    members: Sequence[ReplicaLocation]
+    held: Mapping[int, Holding]
+
+    @property
+    def newest(self) -> Timestamp:
+        """The timestamp of the newest committed version or tombstone, or ZERO."""
+        return max((each.versions.times.data for each in self.held.values()), default=ZERO)
+
+    @property
+    def is_deleted(self) -> bool:
+        newest = self.newest
+        return any(each.versions.deleted == newest for each in self.held.values())
+
+    def unsettled(self) -> list[Timestamp]:
+        """Returns the versions that are prepared somewhere, and neither committed nor superseded. Newest first."""
+        newest = self.newest
+        return sorted({at for each in self.held.values() for at in each.versions.prepared if at > newest}, reverse=True)
+
+    def of(self, member: ReplicaLocation) -> Holding:
+        return self.held.get(member.id, NOTHING)
+
+    def indexes(self, timestamp: Timestamp) -> set[int]:
+        """Returns the indexes of a version that exist, prepared or committed."""
+        return {index for each in self.held.values() for index in each.versions.indexes(timestamp)}
+
+    def holders(self, timestamp: Timestamp) -> list[ReplicaLocation]:
+        """Returns the members that may have a fragment of a version."""
+        return [each for each in self.members if each.id not in self.held or self.of(each).versions.indexes(timestamp)]
+
+    def has_own(self, member: ReplicaLocation, timestamp: Timestamp) -> bool:
+        """Returns whether a member has the fragment of a version that belongs on it."""
+        return index_of(member) in self.of(member).versions.indexes(timestamp)
+
+
+class Repair(NamedTuple):
+    """What one drive can bring to one member.
+
+    fragment: The drive's fragment, which is copied if its index is the target's. None stands for the tombstone.
+    is_own_share: Whether no other member is expected to do this first.
+    lacks_fragment: Whether the target needs a fragment, and not merely a commit, a tombstone or a POST.
+    """
+
+    target: ReplicaLocation
+    fragment: Fragment | None
+    is_own_share: bool
+    lacks_fragment: bool
+
+
+def tolerance(scheme: ErasureScheme, state: ObjectState) -> int:
+    """Returns how many more fragments the object can lose. It is negative if the object cannot be read now.
+
+    A tombstone, and an object that is only prepared, count as complete.
+    """
+    newest = state.newest
+    if not newest.is_set() or state.is_deleted:
+        return scheme.parity_fragments
+    return len(state.indexes(newest)) - fragment_read_quorum(scheme)
+
+
+def is_accountable(state: ObjectState, own: ReplicaLocation, partition: int) -> bool:
+    """Returns whether this member is the one whose share the object is."""
+    newest = state.newest
+    able = [each for each in state.members if state.of(each).versions.times.data == newest]
+    return able[partition % len(able)].id == own.id
+
+
+def repairs(scheme: ErasureScheme, state: ObjectState, own: ReplicaLocation, partition: int) -> list[Repair]:
+    """Returns what this member can bring to the members that lack it. It may be one of those itself."""
+    mine, newest = state.of(own), state.newest
+    if not newest.is_set() or mine.versions.times.data != newest:
+        return []
+    is_own_share = is_accountable(state, own, partition)
+    if mine.versions.committed is None:
+        behind = [each for each in state.members if state.of(each).versions.deleted != newest]
+        return [Repair(each, None, is_own_share, False) for each in behind]
+    if state.is_deleted:
+        return []  # A tombstone supersedes a version with the same timestamp.
+    indexes, found = mine.versions.indexes(newest), []
+    may_rebuild = len(state.indexes(newest)) + len(state.members) - len(state.held) >= fragment_read_quorum(scheme)
+    for member in state.members:
+        index, theirs = index_of(member), state.of(member)
+        fragment = Fragment(newest, index if index in indexes else indexes[0])
+        if state.has_own(member, newest):
+            if theirs.versions.committed != newest or _lacks_post(theirs, mine):
+                found.append(Repair(member, fragment, is_own_share, False))
+        elif index in indexes:
+            found.append(Repair(member, fragment, True, True))
+        elif may_rebuild and index not in state.indexes(newest):
+            found.append(Repair(member, fragment, is_own_share, True))
+    return found
+
+
+def surplus(state: ObjectState, own: ReplicaLocation) -> list[tuple[Fragment, ReplicaLocation]]:
+    """Returns this member's committed fragments that belong on another one, each with that primary.
+
+    They stay until both members have their own, so that their removal lowers neither's claim to be in sync.
+    """
+    primaries = {each.index: each for each in state.members if each.shares is None and each.id != own.id}
+    return [
+        (fragment, primaries[fragment.index])
+        for fragment in state.of(own).versions.fragments
+        if fragment.is_committed
+        and fragment.index != index_of(own)
+        and fragment.index in primaries
+        and state.has_own(own, fragment.timestamp)
+    ]
+
+
+def quorum_of(scheme: ErasureScheme, slots: ReplicaSlots, state: ObjectState, in_sync: Set[int]) -> FragmentQuorum:
+    """Returns the view that a quorum read would have of the object. in_sync: The positions of the in-sync members."""
+    quorum = FragmentQuorum(scheme, slots)
+    for member in state.members:
+        if member.id in state.held and member.index is not None:
+            quorum.record(member.index, state.of(member).versions, in_sync)
+    return quorum
+
+
+def is_caught_up(
+    scheme: ErasureScheme, slots: ReplicaSlots, state: ObjectState, own: ReplicaLocation, in_sync: Set[int]
+) -> bool:
+    """Returns whether a stale member has all that it can have acknowledged of an object, judging by the others.
+
+    That includes a version that it may have prepared, because a read would otherwise rule that version out. An object
+    that cannot be rebuilt although every member has responded does not keep the member stale.
+
+    in_sync: The positions of the other members that are in sync.
+    """
+    mine, newest = state.of(own), state.newest
+    lacking = [each for each in state.unsettled() if not state.has_own(own, each)]
+    if lacking and any(map(quorum_of(scheme, slots, state, in_sync).may_be_committed, lacking)):
+        return False
+    if not newest.is_set() or state.is_deleted:
+        return mine.versions.times.data == newest
+    if not state.has_own(own, newest):
+        is_complete = len(state.held) == slots.member_count
+        return is_complete and tolerance(scheme, state) < 0 and index_of(own) not in state.indexes(newest)
+    return mine.versions.committed == newest and not any(_lacks_post(mine, each) for each in state.held.values())
+
+
+def _lacks_post(one: Holding, other: Holding) -> bool:
+    times = one.versions.times
+    return times.touched < other.versions.times.touched or max(one.typed, times.data) < other.typed

@@ -1,0 +1,273 @@
+"""Pushes fragments, commits, tombstones and POSTs to one member of a partition, by SSYNC.
+
+Everything is offered first, so a fragment is read or rebuilt only if the member still lacks it. The offer of a
+committed version commits it on a member that has it prepared. A drive that packs gets small fragments as records
+(wire/replication/records.py), whose sources are read in bulk too. All others, and all that a Swift server gets, are
+ordinary subrequests.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from objstore.consistency.quorum import fragment_read_quorum
+from objstore.core.errors import DeviceUnavailable
+from objstore.core.http.headers import title
+from objstore.core.policy import ErasureScheme
+from objstore.erasure.header import BadFragment
+from objstore.http.client.api import PeerError
+from objstore.peers.duplex import DuplexRequest, open_duplex
+from objstore.peers.failure import NodeFailure, name_of
+from objstore.peers.fragment_calls import FragmentCalls
+from objstore.replication.fragments.local import LocalFragments
+from objstore.replication.fragments.plan import index_of
+from objstore.replication.fragments.rebuild import CannotRebuild, rebuilt_record
+from objstore.replication.fragments.source import FragmentSource
+from objstore.replication.objects.drive_source import DriveSource
+from objstore.replication.objects.record_sender import (
+    BUSY,
+    FRAME_BYTES,
+    encode_wanted,
+    exchange_record_offers,
+    is_ready,
+    send_frame,
+)
+from objstore.replication.objects.ssync_sender import (
+    CorruptBody,
+    SsyncSender,
+    SsyncSource,
+    end_updates,
+    exchange_offers,
+    send_object,
+)
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.fragments import FRAGMENT_INDEX, NO_COMMIT, SSYNC_INDEX, Fragment
+from objstore.wire.replication import records, ssync
+from objstore.wire.replication.fragments import RECORDS_MAX, Holding
+from objstore.wire.replication.records import ReplicatedRecord
+from objstore.wire.replication.ssync import BadLine, Offer, Purpose, WantedParts
+from objstore.wire.request import of_policy
+
+REBUILT, COPIED, BYTES = "rebuilt", "copied", "bytes"
+_BUSY_ATTEMPTS = 20
+
+
+class Delivery(NamedTuple):
+    """One object to push.
+
+    holding: What the local drive has of it.
+    fragment: The local fragment to copy or to rebuild from. None stands for the tombstone.
+    sources: The other members that may have fragments of that version, in the order in which they are tried.
+    """
+
+    hash_hex: str
+    holding: Holding
+    fragment: Fragment | None
+    sources: Sequence[ReplicaLocation] = ()
+
+    def offer(self, index: int) -> str:
+        versions, typed = self.holding
+        if self.fragment is None:
+            return Offer(self.hash_hex, versions.times.data).line()
+        timestamp, _, is_committed = self.fragment
+        posted = versions.posted if is_committed else None
+        return Offer(self.hash_hex, timestamp, posted, typed if typed.is_set() else None, is_committed, index).line()
+
+
+@dataclass(slots=True)
+class PushOutcome:
+    """The result of a push.
+
+    present: The hashes that the member did not request, because it has the same or something newer.
+    sent: The hashes that it has stored.
+    problems: Why single objects could not be sent.
+    failure: Why the push as a whole has ended early.
+    """
+
+    present: set[str] = field(default_factory=set)
+    sent: set[str] = field(default_factory=set)
+    counts: Counter[str] = field(default_factory=Counter)
+    problems: list[str] = field(default_factory=list)
+    failure: NodeFailure | None = None
+
+
+class _BrokenObject(Exception):
+    """An object has failed in mid-body, which ends its session."""
+
+
+def _unguarded(source: SsyncSource) -> SsyncSource:
+    return source
+
+
+@dataclass(frozen=True, slots=True)
+class FragmentPush:
+    """Pushes from one partition of a drive to one member. Errors of the member are returned, never raised.
+
+    guard: Wraps the source of each object that is sent as a subrequest.
+    """
+
+    scheme: ErasureScheme
+    sender: SsyncSender
+    calls: FragmentCalls
+    drive: DriveSource
+    node: ReplicaLocation
+    guard: Callable[[SsyncSource], SsyncSource] = _unguarded
+
+    def deliver(self, deliveries: Sequence[Delivery], purpose: Purpose | None = None) -> PushOutcome:
+        """Offers objects with different hashes, and sends those that the member requests.
+
+        A confirming push sends nothing. An object that fails in mid-body does not keep the others from being sent.
+        """
+        outcome, waiting, attempts = PushOutcome(), {each.hash_hex: each for each in deliveries}, 0
+        while waiting:
+            try:
+                outcome.failure = self._run_session(waiting, purpose or Purpose(), outcome)
+            except _BrokenObject as error:
+                outcome.problems.append(str(error))
+                continue
+            attempts += 1
+            if outcome.failure is None or outcome.failure.status != BUSY or attempts >= _BUSY_ATTEMPTS:
+                break
+        return outcome
+
+    def _run_session(self, waiting: dict[str, Delivery], purpose: Purpose, outcome: PushOutcome) -> NodeFailure | None:
+        """Runs one session. It removes the objects that cannot be sent from `waiting`. Raises _BrokenObject."""
+        subject, sender = self.drive.subject, self.sender
+        headers = [of_policy(subject.policy_index), (title(SSYNC_INDEX), str(index_of(self.node))), *purpose.headers()]
+        headers += [] if any(purpose) else [records.REQUESTED]
+        timeout_s = sender.timeout_s if purpose.is_urgent else sender.confirm_timeout_s
+        try:
+            session = open_duplex(sender.caller, self.node, ssync.METHOD, f"/{subject.partition}", headers, timeout_s)
+        except PeerError as error:
+            return NodeFailure.of_error(self.node, error)
+        if isinstance(session, NodeFailure):
+            return session
+        try:
+            if records.HEADER in session.headers and not is_ready(session):
+                return NodeFailure(f"{name_of(self.node)}: busy with other transfers", BUSY)
+            wanted = self._exchange(session, waiting, outcome)
+            session.send(ssync.encode(ssync.UPDATES_START))
+            sent = [] if purpose.is_confirming else self._send(session, wanted, waiting, outcome)
+            end_updates(session)
+        except BadLine as error:
+            return NodeFailure.of_lie(self.node, str(error))
+        except (PeerError, OSError, DeviceUnavailable) as error:
+            return NodeFailure.of_error(self.node, error)
+        finally:
+            outcome.counts[BYTES] += session.sent
+            session.close()
+        outcome.sent.update(sent)
+        fragments = [each for hash_hex in sent if wanted[hash_hex].data and (each := waiting[hash_hex].fragment)]
+        outcome.counts.update(COPIED if each.index == index_of(self.node) else REBUILT for each in fragments)
+        return None
+
+    def _exchange(
+        self, session: DuplexRequest, waiting: Mapping[str, Delivery], outcome: PushOutcome
+    ) -> Mapping[str, WantedParts]:
+        takes_prepared = ssync.TAKES_NO_COMMIT in session.headers
+        offers = {
+            hash_hex: each.offer(index_of(self.node))
+            for hash_hex, each in waiting.items()
+            if takes_prepared or each.fragment is None or each.fragment.is_committed
+        }
+        if records.HEADER in session.headers:
+            lines = {self.drive.subject.partition: list(offers.items())}
+            wanted: Mapping[str, WantedParts] = {each.hash_hex: each for each in exchange_record_offers(session, lines)}
+        else:
+            wanted = exchange_offers(session, list(offers.values()), offers)
+        outcome.present |= offers.keys() - wanted.keys()
+        return wanted
+
+    def _send(
+        self,
+        session: DuplexRequest,
+        wanted: Mapping[str, WantedParts],
+        waiting: dict[str, Delivery],
+        outcome: PushOutcome,
+    ) -> list[str]:
+        """Returns the hashes of the objects that were sent."""
+        sent: dict[str, None] = {}
+        hashes = list(wanted)
+        for first in range(0, len(hashes) if records.HEADER in session.headers else 0, RECORDS_MAX):
+            some = [waiting[each] for each in hashes[first : first + RECORDS_MAX]]
+            sent |= dict.fromkeys(self._send_records(session, self._records(some, wanted), wanted))
+        for hash_hex in (each for each in hashes if each not in sent):
+            delivery, parts = waiting[hash_hex], wanted[hash_hex]
+            index = index_of(self.node) if parts.data else None
+            source = FragmentSource(self.scheme, self.drive, self.calls, delivery.fragment, index, delivery.sources)
+            try:
+                if send_object(session, parts, self.guard(source)):
+                    sent[hash_hex] = None
+            except (CannotRebuild, CorruptBody, ssync.LineBreak) as error:
+                del waiting[hash_hex]
+                if source.has_begun:
+                    raise _BrokenObject(str(error)) from None
+                outcome.problems.append(str(error))
+        return list(sent)
+
+    def _send_records(
+        self, session: DuplexRequest, found: Mapping[str, list[ReplicatedRecord]], wanted: Mapping[str, WantedParts]
+    ) -> list[str]:
+        sent, frame = [], bytearray()
+        for hash_hex, some in found.items():
+            if (encoded := encode_wanted(some, wanted[hash_hex])) is not None:
+                sent.append(hash_hex)
+                frame += encoded
+            if len(frame) >= FRAME_BYTES:
+                send_frame(session, bytes(frame), self.drive)
+                frame.clear()
+        send_frame(session, bytes(frame), self.drive)
+        return sent
+
+    def _records(
+        self, deliveries: Sequence[Delivery], wanted: Mapping[str, WantedParts]
+    ) -> dict[str, list[ReplicatedRecord]]:
+        """Returns the records of the objects that are small and can be copied or rebuilt in bulk, by hash."""
+        drive, index = self.drive, index_of(self.node)
+        local = LocalFragments(drive.engine, drive.device, drive.subject.policy_index)
+        hashes = [each.hash_hex for each in deliveries]
+        own = drive.threads.read(drive.device, local.records, int(drive.subject.partition), hashes)
+        found = {each.hash_hex: own[each.hash_hex] for each in deliveries if _is_of(own.get(each.hash_hex), each)}
+        to_rebuild = [
+            each
+            for each in deliveries
+            if each.hash_hex in found and each.fragment and each.fragment.index != index and wanted[each.hash_hex].data
+        ]
+        gathered = self._gather(to_rebuild, {each.hash_hex: found[each.hash_hex][0] for each in to_rebuild})
+        for hash_hex, sources in gathered.items():
+            rest = found.pop(hash_hex)[1:]
+            # What fails here is sent as a subrequest, which can replace a damaged source.
+            with suppress(CannotRebuild, BadFragment):
+                found[hash_hex] = [rebuilt_record(self.scheme, sources, index), *rest]
+        return found
+
+    def _gather(
+        self, deliveries: Sequence[Delivery], own: Mapping[str, ReplicatedRecord]
+    ) -> dict[str, list[ReplicatedRecord]]:
+        """Returns the local record of each object, followed by those of up to k - 1 other members."""
+        subject, needed = self.drive.subject, fragment_read_quorum(self.scheme)
+        gathered = {hash_hex: [record] for hash_hex, record in own.items()}
+        hashes = {record.name: hash_hex for hash_hex, record in own.items()}
+        for node in {node.id: node for each in deliveries for node in each.sources}.values():
+            lacking = (each for each in deliveries if len(gathered[each.hash_hex]) < needed)
+            asked = {each.hash_hex for each in lacking if any(source.id == node.id for source in each.sources)}
+            reply = asked and self.calls.records(node, subject.policy_index, int(subject.partition), sorted(asked))
+            for record in reply if isinstance(reply, list) else ():
+                if (hash_hex := hashes.get(record.name, "")) in asked:
+                    asked.remove(hash_hex)
+                    gathered[hash_hex].append(record)
+        return gathered
+
+
+def _is_of(found: Sequence[ReplicatedRecord] | None, delivery: Delivery) -> bool:
+    """Returns whether the drive's records are still those of what was offered."""
+    if not found or delivery.fragment is None:
+        return found is not None and found[0].method == "DELETE"
+    timestamp, index, is_committed = delivery.fragment
+    first = found[0]
+    is_same = (first.timestamp, first.headers.get(FRAGMENT_INDEX)) == (timestamp.internal, str(index))
+    return is_same and is_committed and NO_COMMIT not in first.headers

@@ -1,0 +1,128 @@
+"""Settles a version that its proxy has left prepared, by the rule that reads follow (consistency/fragment_quorum.py).
+
+A version that may have been committed is rolled forward: it is rebuilt until W members have it, and then committed.
+
+A version that is ruled out is discarded, in two steps, and only while every member responds. A slow proxy or a read
+could otherwise commit it on one member after the others have discarded it, which would leave neither version.
+
+1. Every member aborts the version, and so refuses to prepare or commit it. The members that lack it come first. If one
+   of them has received it meanwhile, the holders are left alone, and the next pass decides again.
+2. The holders discard it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from objstore.consistency.fragment_quorum import CommitStep, FragmentQuorum, PushStep
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.policy import ErasureScheme
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.peers.failure import NodeFailure
+from objstore.peers.fragment_calls import FragmentCalls, NamedObject
+from objstore.peers.node_client import Headers, Reply
+from objstore.replication.fragments.plan import ObjectState, quorum_of
+from objstore.replication.fragments.survey import CallGuard
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.fragments import (
+    ABORT,
+    COMMIT,
+    DISCARD,
+    FragmentVersions,
+    commit_headers,
+    preferences_header,
+)
+from objstore.wire.replication.fragments import Holding
+
+COMMITTED, DISCARDED = "committed", "discarded"
+_OF_ANY_VERSION = [preferences_header([]), ("X-Backend-Replication", "True")]
+
+
+@dataclass
+class Settlement:
+    """The settlement of one version, of which the local drive has a fragment.
+
+    spread: Gives some members their prepared fragments, given the members that have the version.
+    """
+
+    scheme: ErasureScheme
+    calls: FragmentCalls
+    guard: CallGuard
+    subject: NamedObject
+    timestamp: Timestamp
+    members: Sequence[ReplicaLocation]
+    spread: Callable[[Sequence[ReplicaLocation], Sequence[ReplicaLocation]], None]
+    counts: Counter[str] = field(default_factory=Counter)
+
+    def run(self, *, may_discard: bool) -> bool:
+        """Returns whether the version is now committed, superseded or discarded."""
+        state, quorum = self._look()
+        if self.timestamp not in state.unsettled():
+            return True
+        if not quorum.may_be_committed(self.timestamp):
+            return may_discard and self._discard(state)
+        step = quorum.decide(is_final=True)
+        if isinstance(step, PushStep) and step.timestamp == self.timestamp:
+            self.spread(self._at(step.lacking), self._at(step.holders))
+            step = self._look()[1].decide(is_final=True)
+        if not isinstance(step, CommitStep) or step.timestamp != self.timestamp:
+            return False
+        return self._commit(self._at(step.members))
+
+    def _look(self) -> tuple[ObjectState, FragmentQuorum]:
+        slots = replica_slots_of(self.members)
+        in_sync, held = InSyncReplicas(slots), {}
+        for member in self.members:
+            reply = self._request(member, "HEAD", _OF_ANY_VERSION)
+            if (versions := _versions_in(reply, HTTPStatus.OK, HTTPStatus.NOT_FOUND)) is not None:
+                assert isinstance(reply, Reply)
+                in_sync.record(member, reply.headers)
+                held[member.id] = Holding(versions)
+        state = ObjectState("", [each for each in self.members if each.id in held], held)
+        return state, quorum_of(self.scheme, slots, state, in_sync.indexes)
+
+    def _commit(self, holders: Sequence[ReplicaLocation]) -> bool:
+        is_committed, refusing = False, []
+        for member in holders:
+            headers = commit_headers(self.timestamp, is_forced=is_committed, keeps_row=True)
+            status = self._request(member, COMMIT, headers).status
+            is_committed = is_committed or status == HTTPStatus.CREATED
+            if status == HTTPStatus.CONFLICT:
+                refusing.append(member)
+        self.counts[COMMITTED] += is_committed
+        if len(refusing) == len(holders):
+            return self._discard(self._look()[0])  # An earlier attempt has aborted it, and was then interrupted.
+        return is_committed
+
+    def _discard(self, state: ObjectState) -> bool:
+        if len(state.members) < len(self.members):
+            return False
+        holders, headers = state.holders(self.timestamp), commit_headers(self.timestamp)
+        for member in sorted(self.members, key=holders.__contains__):
+            versions = _versions_in(self._request(member, ABORT, headers), HTTPStatus.NO_CONTENT)
+            if versions is None or (member not in holders and versions.indexes(self.timestamp)):
+                return False
+        statuses = [self._request(member, DISCARD, headers).status for member in holders]
+        is_gone = all(status == HTTPStatus.NO_CONTENT for status in statuses)
+        self.counts[DISCARDED] += is_gone
+        return is_gone
+
+    def _at(self, positions: Sequence[int]) -> list[ReplicaLocation]:
+        return [each for each in self.members if each.index in positions]
+
+    def _request(self, member: ReplicaLocation, method: str, headers: Headers) -> Reply | NodeFailure:
+        return self.guard.call(member, lambda: self.calls.request(member, method, self.subject, headers))
+
+
+def _versions_in(reply: Reply | NodeFailure, *statuses: int) -> FragmentVersions | None:
+    """Returns the versions in a response with one of these statuses, or None."""
+    if isinstance(reply, NodeFailure) or reply.status not in statuses:
+        return None
+    try:
+        return FragmentVersions.of(reply.status, reply.headers)
+    except ValueError:
+        return None

@@ -1,0 +1,90 @@
+"""The source from which an SSYNC session sends one object of an erasure-coded partition as a subrequest."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from objstore.core.policy import ErasureScheme
+from objstore.peers.fragment_calls import FragmentCalls, NamedObject
+from objstore.replication.fragments.rebuild import ArchiveRebuild, LocalArchive, rebuilt_headers
+from objstore.replication.objects.drive_source import DriveSource
+from objstore.ring.model import ReplicaLocation
+from objstore.storage.replicas import OpenReplica
+from objstore.wire.fragments import NO_COMMIT, Fragment
+
+
+@dataclass
+class FragmentSource:
+    """An SsyncSource for a tombstone or one fragment. open() and read() raise CannotRebuild.
+
+    fragment: The local fragment, or None for the tombstone.
+    index: The index to send, which is rebuilt unless it is the local one. None if no body is sent.
+    sources: The other members from which it may be rebuilt.
+    has_begun: Whether any of the body has been read, so that a failure leaves the session in mid-body.
+    """
+
+    scheme: ErasureScheme
+    drive: DriveSource
+    calls: FragmentCalls
+    fragment: Fragment | None
+    index: int | None
+    sources: Sequence[ReplicaLocation]
+    has_begun: bool = field(default=False, init=False)
+    _rebuild: ArchiveRebuild | None = field(default=None, init=False)
+    _unsent: memoryview = field(default=memoryview(b""), init=False)
+
+    def open(self, hash_hex: str) -> OpenReplica | None:
+        opened = self.drive.open(hash_hex, self.fragment)
+        if opened is None or opened.data is None:
+            return opened
+        if self.fragment is None or opened.fragment is None:
+            self.close(opened)  # A new version has replaced the tombstone.
+            return None
+        if not opened.fragment.is_committed:
+            opened.data, opened.meta = {**opened.data, NO_COMMIT: "True"}, None
+        if self.index is not None and self.index != opened.fragment.index:
+            try:
+                self._begin_rebuild(opened, self.index)
+            except BaseException:
+                self.close(opened)
+                raise
+        return opened
+
+    def read(self, opened: OpenReplica, count: int, offset: int) -> bytes | memoryview:
+        self.has_begun = True
+        if self._rebuild is None:
+            return self.drive.read(opened, count, offset)
+        if not self._unsent:
+            self._unsent = memoryview(self._rebuild.next_fragment())
+        count = min(count, len(self._unsent))
+        if self.drive.throttle is not None:
+            count = self.drive.throttle.take(count)
+        data, self._unsent = self._unsent[:count], self._unsent[count:]
+        return data
+
+    def close(self, opened: OpenReplica) -> None:
+        rebuild, self._rebuild = self._rebuild, None
+        try:
+            if rebuild is not None:
+                rebuild.close()
+        finally:
+            self.drive.close(opened)
+
+    def damaged(self, opened: OpenReplica) -> None:
+        self.drive.damaged(opened)
+
+    def _begin_rebuild(self, opened: OpenReplica, index: int) -> None:
+        assert opened.data is not None and opened.body is not None and opened.fragment is not None
+        drive = self.drive
+        subject = NamedObject(drive.subject.policy_index, drive.subject.partition, opened.name)
+        pread = opened.body.pread
+
+        def read(count: int, offset: int) -> bytes:
+            return drive.threads.run(drive.device, pread, count, offset)
+
+        local = LocalArchive(subject, opened.fragment, opened.data, read, partial(drive.damaged, opened))
+        self._rebuild = ArchiveRebuild(self.scheme, local, index, self.sources, self.calls)
+        opened.data, opened.size = rebuilt_headers(opened.data, index), self._rebuild.size
+        self._rebuild.start()
