@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -22,19 +22,25 @@ from objstore.cluster.health.rules import (
 )
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.state.members import NODES_MAX
+from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
+from objstore.cluster.status.policies import configured_policies, fragment_problems, policy_status
+from objstore.cluster.status.remote_nodes import lost_places
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.runtime.process import control
 
 RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
 _LIST_MAX = 10_000
 _TEXT_MAX = 4096
-_CLUSTER_WIDE = ("copies", "ring")
+_RECOUNTED = ("copies", "fragments", "lost-objects")
+"""The kinds of reason that are derived anew from the reports of all nodes."""
+_CLUSTER_WIDE = (*_RECOUNTED, "ring")
 """The kinds of reason that concern the whole cluster, and that every node therefore reports."""
 
 
@@ -48,8 +54,8 @@ class _Finding:
 
 
 def cluster_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`, `nodes` and
-    `engines`.
+    """Returns a report with the keys `verdict`, `reasons`, `causes`, `requests`, `consistency`, `totals`, `nodes`,
+    `policies`, `reconstruction` and `engines`.
 
     An unresponsive node has the state "silent", and its `problem` gives the cause. The call blocks for at most
     RESPONSE_TIMEOUT_S longer than node_report(). Raises control.NotRunning.
@@ -71,10 +77,16 @@ def merge_reports(
     nodes."""
     here = Fields(mine, "status")
     found = list(_reasons(here))
-    copies = _missing_copies(directory, [here, *others.good.values()])
+    reports = [here, *others.good.values()]
+    copies = _missing_copies(directory, reports)
+    repair = combined_report(ReconstructionReport.of(report.plain().get("reconstruction")) for report in reports)
     if others.good:
-        found = [finding for finding in found if finding.reason.what != "copies"]
-        found += [_finding_here(reason, directory) for reason in health_problems(ClusterSnapshot(copies=copies), 0)]
+        found = [finding for finding in found if finding.reason.what not in _RECOUNTED]
+        recounted = [
+            *health_problems(ClusterSnapshot(copies=copies), 0),
+            *fragment_problems(configured_policies(directory), repair),
+        ]
+        found += [_finding_here(reason, directory) for reason in recounted]
     for machine, report in others.good.items():
         found += [finding for finding in _reasons(report, machine) if _is_its_own(finding.reason, report)]
     found += [
@@ -99,6 +111,7 @@ def merge_reports(
         "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, reasons),
         "totals": _totals(nodes, len(unresponsive)),
+        **policy_status(directory, _without_data(directory, reports, others.problems), repair),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
 
@@ -138,7 +151,8 @@ def validate_report(report: Fields) -> Fields:
             drive.number("free_bytes")
             drive.number("leaving")
         node.objects("daemons", _LIST_MAX)
-    list(_lost(report))
+    for key in ("lost", "stale") if "stale" in report else ("lost",):
+        list(_lost(report, key))
     return report
 
 
@@ -163,16 +177,29 @@ def _is_its_own(reason: HealthProblem, report: Fields) -> bool:
 def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> tuple[MissingReplicas, ...]:
     """Counts missing replicas across all reports, because no single node sees the losses on the others."""
     lost = {each for report in reports for each in _lost(report)}
+    if not lost:
+        return ()
     try:
-        return (
-            tuple(available_replica_counts(RingAdmin(directory).rings, lost, strong_rings(directory))) if lost else ()
-        )
+        rings, policies = RingAdmin(directory).rings, configured_policies(directory)
+        return tuple(available_replica_counts(rings, lost, strong_rings(directory), policies))
     except (DomainError, ConfigError, OSError):
         return ()  # Problems with the rings are already among the reasons.
 
 
-def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
-    for each in report.objects("lost", _LIST_MAX):
+def _without_data(
+    directory: ClusterDirectory, reports: Sequence[Fields], silent: Collection[str]
+) -> set[tuple[tuple[str, int], str]] | None:
+    """Returns the drives that are unavailable, stale or on unresponsive nodes, or None if they are unknown."""
+    found = {each for report in reports for key in ("lost", "stale") if key in report for each in _lost(report, key)}
+    try:
+        members = read_members(directory.etc) if silent else None
+    except (DomainError, OSError):
+        return None
+    return found if members is None else found | lost_places(members, dict.fromkeys(silent, ("",)))
+
+
+def _lost(report: Fields, key: str = "lost") -> Iterator[tuple[tuple[str, int], str]]:
+    for each in report.objects(key, _LIST_MAX):
         yield (each.text("ip"), each.number("port")), each.text("drive")
 
 

@@ -30,7 +30,9 @@ report."""
 
 
 def node_report(directory: ClusterDirectory) -> dict[str, Any]:
-    """Returns a report with the keys `reasons`, `nodes` and `lost`, which lists the unavailable drives.
+    """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, `lost` and `stale`.
+
+    The last two list the drives that are unavailable, and those that are not in sync.
 
     Raises control.NotRunning.
     """
@@ -95,7 +97,11 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
             }
             for name in states
         ],
-        "lost": [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(status.facts.lost)],
+        **{
+            key: [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(places)]
+            for key, places in (("lost", status.facts.lost), ("stale", status.facts.stale))
+        },
+        "reconstruction": status.facts.reconstruction.to_json(),
     }
 
 

@@ -20,6 +20,7 @@ from objstore.cli.terminal import FAILED, OK, Terminal
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.status.engines import engine_lines
+from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.report import status_json
 from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
@@ -245,6 +246,7 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     return [
         *verdict,
         *inventory_lines(found),
+        *policy_lines(found),
         *engine_lines(found.get("engines", ())),
         *events,
         *_consistency_lines(found),

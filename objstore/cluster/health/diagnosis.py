@@ -12,10 +12,12 @@ from dataclasses import dataclass
 from typing import Literal
 
 from objstore.cluster.health.rules import ClusterHealth, HealthProblem, MissingReplicas
-from objstore.consistency.quorum import required_replicas
+from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 
 STEPS = {
     "copies": "Restore or replace the unavailable nodes and drives. To list them: objstore status {directory} --all",
+    "fragments": "Keep all nodes running until the reconstructor has restored them.",
+    "lost-objects": "Reconnect any drive that was removed or replaced, or restore the objects from a backup.",
     "node": "objstore node start {directory} {node}",
     "process": "Check the logs in {directory}/log to see why the process exits.",
     "disk": "Mount the drive again, or replace it: objstore drive replace {directory} {node} {drive} NEW_DRIVE --lost",
@@ -37,7 +39,7 @@ STEPS = {
 """The suggested fix for each kind of reason (HealthProblem.what)."""
 _FAILURES = ("wrong-server", "disk", "node", "process", "full", "empty", "ring", "unknown")
 """The kinds of problem that cause others, in the order in which they are shown."""
-_CONSEQUENCES = frozenset({"copies", "pass-failed", "handoffs", "async-pending", "votes"})
+_CONSEQUENCES = frozenset({"copies", "fragments", "pass-failed", "handoffs", "async-pending", "votes"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,8 +90,10 @@ def request_impact(
     kinds, known = {problem.what for problem in problems}, tuple(copies)
     if not has_proxy:
         return RequestImpact("failing", "Requests to this node are failing, because its proxy is not ready.")
-    if any(left < _needed(fact) for fact in known for left in fact.short):
+    if any(left < _needed_to_read(fact) for fact in known for left in fact.short):
         return RequestImpact("failing", "Requests are failing (503) for the data that has too few available replicas.")
+    if any(left < _needed(fact) for fact in known for left in fact.short):
+        return RequestImpact("failing", "Writes that need the unavailable drives are failing (503). Reads are served.")
     if any(left < _needed(fact) for fact in writable or () for left in fact.short):
         return RequestImpact("failing", "Uploads that need the full drives are failing. Downloads are served.")
     if kinds & {"unknown", "ring"}:
@@ -103,4 +107,12 @@ def request_impact(
 
 def _needed(fact: MissingReplicas) -> int:
     """Returns the primaries that a request needs. Without strong consistency, handoffs take the writes."""
+    if fact.scheme is not None:
+        return fragment_write_quorum(fact.scheme)
     return required_replicas(fact.expected, is_strong=True) if fact.is_strong else 1
+
+
+def _needed_to_read(fact: MissingReplicas) -> int:
+    if fact.scheme is not None:
+        return fragment_read_quorum(fact.scheme)
+    return min(_needed(fact), quorum_size(fact.expected)) if fact.accepts_half else _needed(fact)

@@ -1,7 +1,8 @@
 """The rules that derive a cluster's health from a snapshot of its state. This module does no I/O.
 
-DATA AT RISK: Some partition has at most one available replica, or fewer than a quorum, so the next fault would lose or
-hide acknowledged data. It also applies when a node has not replicated for so long that deleted objects may reappear.
+DATA AT RISK: Some partition has at most one available replica, or no spare fragment, or fewer than a quorum, so the
+next fault would lose or hide acknowledged data. It also applies when a node has not replicated for so long that deleted
+objects may reappear.
 
 DEGRADED: The cluster needs attention, but every partition can survive another fault. An unknown state is also degraded.
 
@@ -16,7 +17,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from objstore.consistency.quorum import required_replicas
+from objstore.core.policy import ErasureScheme
 from objstore.daemon.event_backlogs import EventBacklog
+from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.ring.model import Ring
 from objstore.runtime.net.listen import Address
 
@@ -142,12 +145,16 @@ class MissingReplicas:
     expected: The number of replicas of a complete partition.
     short: The number of partitions, by their number of available replicas.
     is_strong: Whether the ring has strong consistency, whose quorum is a majority.
+    scheme: The scheme, if the replicas are the fragments of an erasure-coded policy.
+    accepts_half: Whether this is a database ring that can be read from half of its replicas.
     """
 
     ring: str
     expected: int
     short: Mapping[int, int]
     is_strong: bool = False
+    scheme: ErasureScheme | None = None
+    accepts_half: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,6 +166,7 @@ class OtherNodes:
     stale_partitions: The number of partitions that are not in sync yet, by node.
     count: The number of these nodes. Those that respond have an entry in `digests`.
     unavailable: The names of the drives that cannot be used, by node.
+    lost: Those drives and the unresponsive nodes, in the form of ClusterSnapshot.lost, or None if they are unknown.
     """
 
     digests: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -166,6 +174,7 @@ class OtherNodes:
     stale_partitions: Mapping[str, int] = field(default_factory=dict)
     count: int = 0
     unavailable: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    lost: frozenset[tuple[Address, str]] | None = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,6 +190,8 @@ class ClusterSnapshot:
     wrong_servers: A (node, message) pair for each address in the rings at which another server responds. The node is ""
     for an address on another machine.
     writable: Like `copies`, but full drives count as unavailable too.
+    stale: Like `lost`, the drives on this machine that are available but still have partitions to backfill.
+    reconstruction: The combined report of the nodes that are running on this machine.
     """
 
     processes: tuple[ProcessSnapshot, ...] = ()
@@ -195,6 +206,8 @@ class ClusterSnapshot:
     wrong_servers: tuple[tuple[str, str], ...] = ()
     writable: tuple[MissingReplicas, ...] = ()
     others: OtherNodes = field(default_factory=OtherNodes)
+    stale: frozenset[tuple[Address, str]] = frozenset()
+    reconstruction: ReconstructionReport = field(default_factory=ReconstructionReport)
 
 
 def overall_health(found: Iterable[HealthProblem]) -> ClusterHealth:
@@ -262,8 +275,10 @@ def _replica_problems(copies: Iterable[MissingReplicas]) -> Iterator[HealthProbl
     for fact in copies:
         for left, count in sorted(fact.short.items()):
             at_risk = is_at_risk(left, fact.expected, is_strong=fact.is_strong)
+            at_risk = at_risk if fact.scheme is None else left <= fact.scheme.data_fragments
             severity = ClusterHealth.DATA_AT_RISK if at_risk else ClusterHealth.DEGRADED
-            available = "no available replica" if not left else f"{left} of {fact.expected} replicas available"
+            noun = "replica" if fact.scheme is None else "fragment"
+            available = f"no available {noun}" if not left else f"{left} of {fact.expected} {noun}s available"
             yield HealthProblem(
                 severity, "copies", "", f"{fact.ring} ring: {_count(count, 'partition')} with {available}"
             )

@@ -137,11 +137,14 @@ def describe_scheme(scheme: Scheme) -> str:
     return f"{scheme:g} replica{'' if scheme == 1 else 's'}"
 
 
-def failures_text(drives: int, nodes: int | None) -> str:
-    """Returns a text such as "2 failed drives or 1 failed node". `nodes` is None in a cluster of one node."""
+def failures_text(drives: int, nodes: int | None, *, more: bool = False) -> str:
+    """Returns a text such as "2 failed drives or 1 failed node". `nodes` is None in a cluster of one node.
+
+    more: The failures are in addition to present ones.
+    """
     if drives <= 0:
-        return "no failure"
-    text = f"{drives} failed drive{'' if drives == 1 else 's'}"
+        return "no further failure" if more else "no failure"
+    text = f"{drives} {'more ' * more}failed drive{'' if drives == 1 else 's'}"
     if nodes is None:
         return text
     return f"{text} or {nodes} failed node{'' if nodes == 1 else 's'}" if nodes > 0 else f"{text}, but no failed node"

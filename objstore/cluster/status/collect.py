@@ -31,9 +31,12 @@ from objstore.cluster.health.rules import (
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.local.identity import drive_problem, identity_of, inspecting_guards
 from objstore.cluster.local.servers import ServerFile, recon_directories, scan_servers
+from objstore.cluster.status.policies import configured_policies, unavailable_ids
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
+from objstore.core.policy import Policies
 from objstore.daemon import recon
+from objstore.daemon.reconstruction_report import ReconstructionReport, combined_report
 from objstore.http.client.peer_identity import NEXT_STEP
 from objstore.ring.formats.ring_file import RingFileError, load
 from objstore.ring.model import Ring
@@ -62,6 +65,7 @@ class _NodeInspection:
     replication: list[ReplicationSnapshot] = field(default_factory=list)
     digests: dict[str, str] = field(default_factory=dict)
     unknown: list[str] = field(default_factory=list)
+    reconstruction: ReconstructionReport = field(default_factory=ReconstructionReport)
 
 
 def gather(
@@ -100,20 +104,19 @@ def gather(
     unresponsive = [node for node in inspections if node not in found]
     lost = _lost(process_facts, servers, disks) | {(address, "") for address in wrong}
     node_at = {server.address: server.node for server in servers}
-    full = {
-        (server.address, disk.device)
-        for disk in disks
-        if disk.used_share >= FULL
-        for server in servers
-        if server.node == disk.node
-    }
-    own_rings, strong = next(iter(rings.values()), {}), strong_rings(directory)
+    full = _places_of(servers, (disk for disk in disks if disk.used_share >= FULL))
+    own_rings, strong, policies = (
+        next(iter(rings.values()), {}),
+        strong_rings(directory),
+        configured_policies(directory),
+    )
+    running = {process.node for process in process_facts if process.state == "ready"}
     return ClusterSnapshot(
         process_facts,
         daemon_facts,
         disks,
         tuple(fact for each in found.values() for fact in each.replication),
-        tuple(available_replica_counts(own_rings, lost, strong)),
+        tuple(available_replica_counts(own_rings, lost, strong, policies)),
         _digests_by_ring({**{node: each.digests for node, each in found.items()}, **elsewhere.digests}),
         (
             *((node, text) for node, each in found.items() for text in each.unknown),
@@ -123,9 +126,16 @@ def gather(
         lost,
         elsewhere.stale_partitions,
         tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
-        tuple(available_replica_counts(own_rings, lost | full, strong)) if full else (),
+        tuple(available_replica_counts(own_rings, lost | full, strong, policies)) if full else (),
         elsewhere,
+        _places_of(servers, (disk for disk in disks if disk.stale_partitions)),
+        combined_report(each.reconstruction for node, each in found.items() if node in running),
     )
+
+
+def _places_of(servers: Sequence[ServerFile], disks: Iterable[DriveSnapshot]) -> frozenset[tuple[Address, str]]:
+    """Returns drives in the form of ClusterSnapshot.lost."""
+    return frozenset((server.address, disk.device) for disk in disks for server in servers if server.node == disk.node)
 
 
 def _inspections(
@@ -198,11 +208,13 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
     node = files[0].node
     for kind in _KINDS:
         try:
-            last = _number(recon.read(recon.recon_file(cache, kind)).get("replication_last"))
+            entries = recon.read(recon.recon_file(cache, kind))
         except OSError as error:
             found.unknown.append(f"{node}: {recon.recon_file(cache, kind)} cannot be read ({error.strerror})")
             continue
-        if last is not None:
+        if kind == "object":
+            found.reconstruction = ReconstructionReport.of(entries)
+        if (last := _number(entries.get("replication_last"))) is not None:
             found.replication.append(ReplicationSnapshot(node, kind, last))
     for swift_dir in sorted({server.swift_dir for server in files}):
         found.digests |= {path.name: _digest(path) for path in swift_dir.glob("*.ring.gz")}
@@ -253,14 +265,14 @@ def _lost(
     """Returns the unavailable replicas, in the form of ClusterSnapshot.lost."""
     ready = {(process.role, process.node) for process in processes if process.state == "ready"}
     lost = {(server.address, "") for server in servers if (server.role, server.node) not in ready}
-    broken = {(disk.node, disk.device) for disk in disks if disk.problem}
-    return frozenset(lost) | {
-        (server.address, name) for server in servers for node, name in broken if node == server.node
-    }
+    return _places_of(servers, (disk for disk in disks if disk.problem)) | lost
 
 
 def available_replica_counts(
-    rings: Mapping[str, Ring], lost: Collection[tuple[Address, str]], strong: Collection[str] = ()
+    rings: Mapping[str, Ring],
+    lost: Collection[tuple[Address, str]],
+    strong: Collection[str] = (),
+    policies: Policies | None = None,
 ) -> Iterator[MissingReplicas]:
     """Yields a count for each ring that has unavailable replicas.
 
@@ -268,15 +280,11 @@ def available_replica_counts(
     rings that have strong consistency.
     """
     lost = frozenset(lost)
+    schemes = {policy.ring_name: policy.erasure for policy in policies or ()}
     for name, ring in rings.items():
-        unavailable = {
-            device.id
-            for device in ring.devices
-            if device is not None and lost & {((device.ip, device.port), ""), ((device.ip, device.port), device.device)}
-        }
-        short = copies_missing(ring, unavailable)
-        if short:
-            yield MissingReplicas(name, len(ring.rows), dict(short), name in strong)
+        if short := copies_missing(ring, unavailable_ids(ring, lost)):
+            accepts_half = policies is not None and policies.has_erasure_coding and not name.startswith("object")
+            yield MissingReplicas(name, len(ring.rows), dict(short), name in strong, schemes.get(name), accepts_half)
 
 
 def load_rings(servers: Iterable[ServerFile]) -> Rings:

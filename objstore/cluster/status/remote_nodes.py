@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 
 from objstore.cluster.agent.client import connect, is_multi_node
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.rules import OtherNodes
+from objstore.cluster.state.members import Members
 from objstore.cluster.state.node_state import ClusterView
 from objstore.cluster.trust.channel import ChannelError
 from objstore.core.errors import DomainError
-from objstore.runtime.net.listen import format_address
+from objstore.runtime.net.listen import Address, format_address
 
 REQUEST_TIMEOUT_S = 0.4
 """The share of status's two seconds that this request may take. The agent is local and responds from memory."""
@@ -27,10 +28,11 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
         facts = client.local_view(REQUEST_TIMEOUT_S)
     except ChannelError as error:
         return OtherNodes(
-            unknown=(("", f"the state of other nodes is unknown, because the local agent does not respond: {error}"),)
+            unknown=(("", f"the state of other nodes is unknown, because the local agent does not respond: {error}"),),
+            lost=None,
         )
     except DomainError as error:
-        return OtherNodes(unknown=(("", f"the state of other nodes is unknown: {error}"),))
+        return OtherNodes(unknown=(("", f"the state of other nodes is unknown: {error}"),), lost=None)
     responsive = [
         node
         for node in facts.nodes
@@ -42,7 +44,20 @@ def remote_node_states(directory: ClusterDirectory, local: Collection[str]) -> O
     where = f"{facts.holder} ({format_address((coordinator.ip, coordinator.agent_port))})"
     count = sum(node.name not in local for node in facts.nodes)
     unavailable = {node.name: node.unavailable for node in responsive if node.unavailable}
-    return OtherNodes(digests, tuple(_unknown(facts, where)), stale_partitions, count, unavailable)
+    # An unresponsive node has lost all its drives, for which the name "" stands.
+    drives = {node.name: ("",) for node in facts.nodes if node.name not in {*local, *digests}} | unavailable
+    lost = lost_places(client.members, drives) if facts.nodes and facts.age_s <= UNRESPONSIVE_S else None
+    return OtherNodes(digests, tuple(_unknown(facts, where)), stale_partitions, count, unavailable, lost)
+
+
+def lost_places(members: Members, drives: Mapping[str, Collection[str]]) -> frozenset[tuple[Address, str]]:
+    """Returns the drives of some members, which are given by node name, in the form of ClusterSnapshot.lost."""
+    return frozenset(
+        ((node.ip, port), drive)
+        for node in members.nodes
+        for drive in drives.get(node.name, ())
+        for port in node.ports.values()
+    )
 
 
 def _unknown(facts: ClusterView, where: str) -> Iterator[tuple[str, str]]:

@@ -24,6 +24,7 @@ from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
+from objstore.cluster.status.policies import configured_policies, fragment_problems, policy_status
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.runtime.process import control
@@ -105,7 +106,13 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
     now_s = time.time()
     events = _event_backlogs(directory, now_s)
     late = [problem for node, queue in events if (problem := event_problem(node, queue, now_s)) is not None]
-    return Status(supervisor, daemons, facts, [*health_problems(facts, now_s), *late], events)
+    reasons = [
+        *health_problems(facts, now_s),
+        *fragment_problems(configured_policies(directory), facts.reconstruction),
+        *late,
+    ]
+    reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
+    return Status(supervisor, daemons, facts, reasons, events)
 
 
 def _event_backlogs(directory: ClusterDirectory, now_s: float) -> list[tuple[str, EventBacklog]]:
@@ -119,10 +126,18 @@ def _event_backlogs(directory: ClusterDirectory, now_s: float) -> list[tuple[str
 
 
 def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dict[str, Any]:
-    """Returns Status.to_json() with the fields `engines` and `consistency`, for which other nodes are queried."""
+    """Returns Status.to_json() with the fields `engines`, `policies`, `reconstruction` and `consistency`, for which
+    other nodes are queried."""
     status = cluster_status(directory, supervisor)
     engines = engine_rows(directory, supervisor)
-    return {**status.to_json(), "engines": engines, "consistency": consistency(directory, status.reasons)}
+    facts = status.facts
+    lost = None if facts.others.lost is None else facts.lost | facts.stale | facts.others.lost
+    return {
+        **status.to_json(),
+        "engines": engines,
+        **policy_status(directory, lost, facts.reconstruction),
+        "consistency": consistency(directory, status.reasons),
+    }
 
 
 def daemon_rows(directory: ClusterDirectory) -> list[dict[str, Any]]:

@@ -5,6 +5,7 @@ import { commandText, openDialog, openForm, openSecrets } from "./dialogs.js";
 import { element, icon, iconButton, nameOf } from "./dom.js";
 import { addDrive, openDrive } from "./drives.js";
 import { countText, durationText, numberText, sizeText, timeText } from "./text.js";
+import { toleranceSection } from "./tolerance.js";
 
 /**
  * The response to GET /api/v1/cluster.
@@ -17,7 +18,8 @@ import { countText, durationText, numberText, sizeText, timeText } from "./text.
  * @typedef {{severity: string, what: string, node: string, text: string, step: string, machine: string}} Reason
  * @typedef {{partitions: number, left_s: number | null, steps: string}} Moving left_s is null while it is unknown
  * @typedef {{directory: string, has_users: boolean, takes_nodes: boolean, verdict: string, reasons: Reason[], moving: Moving,
- *     causes: number[], requests: {state: string, text: string}, consistency: string[], nodes: ClusterNode[]}} ClusterReport
+ *     causes: number[], requests: {state: string, text: string}, consistency: string[], nodes: ClusterNode[],
+ *     policies: import("./tolerance.js").PolicyState[], reconstruction: import("./tolerance.js").Progress}} ClusterReport
  */
 
 const REFRESH_MS = 10000;
@@ -77,6 +79,7 @@ export function clusterView(administration) {
             element("p", { class: "faint" }, consistency.length ? `Consistency is ${consistency.join("; ")}.` : ""),
             element("ul", { class: "reasons", "aria-label": "Causes" }, ...causes.map((index) => reasonItem(reasons[index]))),
             ...(rest.length > 0 ? [element("p", {}, more)] : []),
+            ...toleranceSection(report.policies, report.reconstruction),
             element("div", { class: "bar" }, element("h2", {}, "Nodes"), ...(takesNodes ? [add] : [])),
             ...movingText(moving).map((text) => element("p", {}, text)),
             element("ul", { class: "nodes", "aria-label": "Nodes" }, ...nodes.map(nodeItem)),

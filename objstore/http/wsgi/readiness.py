@@ -1,7 +1,8 @@
-"""The Readiness service, which the proxy offers to the healthcheck filter through the WSGI environ."""
+"""The Readiness service, which the proxy offers to the healthcheck and metrics filters through the WSGI environ."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Protocol
 
@@ -21,3 +22,9 @@ class Readiness(Protocol):
 
     def quorum(self, question: ReadinessQuestion) -> int:
         """Returns the number of replicas that such a request needs in the default storage policy."""
+
+    def tolerated_failures(self) -> Mapping[str, Mapping[str, int]]:
+        """Returns, by policy name, how many more drives may fail before its "data", "reads" and "writes" are affected.
+
+        The result is that of the last finished survey, and is empty before the first one.
+        """

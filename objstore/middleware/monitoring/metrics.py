@@ -25,6 +25,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.telemetry import request_counts
 from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.wsgi.environ import RESELLER, Environ, StartResponse, WSGIApp
+from objstore.http.wsgi.readiness import READINESS, Readiness
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import call, child_environ
 from objstore.middleware.auth.tempauth.tokens import derived_key
@@ -32,10 +33,16 @@ from objstore.middleware.monitoring import node_metrics
 from objstore.middleware.monitoring.node_metrics import NodeMetrics
 from objstore.runtime import green
 from objstore.runtime.telemetry import exposition
-from objstore.runtime.telemetry.exposition import MetricFamily
+from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
 
 PATH = "/metrics"
-DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS)
+TOLERATED = MetricDefinition(
+    "objstore_policy_tolerated_failures",
+    "gauge",
+    "Number of further drives that may fail before a policy's data, reads or writes are affected.",
+    ("policy", "of"),
+)
+DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS, TOLERATED)
 """The definitions of all metrics."""
 NODE_TIMEOUT_S = 1.0
 """The timeout for reading the node's state, so that a stalled drive cannot block a scrape. Prometheus waits 10 s."""
@@ -60,13 +67,20 @@ class ScrapeRenderer:
         self._refreshing: green.Future | None = None
         self._last_node_families: list[MetricFamily] = []
 
-    def text(self) -> bytes:
-        return exposition.text(self._families(), _let_others_run)
+    def text(self, readiness: Readiness | None = None) -> bytes:
+        """Returns the body. Only a proxy has `readiness`."""
+        return exposition.text(self._families(readiness), _let_others_run)
 
-    def _families(self) -> Iterator[MetricFamily]:
+    def _families(self, readiness: Readiness | None) -> Iterator[MetricFamily]:
         if self._counts is not None:
             yield from self._counts.families(_let_others_run)
         yield from self._node_families()
+        if readiness is not None:
+            tolerated = MetricFamily(TOLERATED)
+            for policy, counts in readiness.tolerated_failures().items():
+                for purpose, count in counts.items():
+                    tolerated.add(count, policy, purpose)
+            yield tolerated
 
     def _node_families(self) -> list[MetricFamily]:
         """Returns the node's metrics. While a drive stalls, returns the previous values, whose age a metric reports."""
@@ -116,7 +130,7 @@ class Metrics:
         if environ["REQUEST_METHOD"] != "GET":
             return page(HTTPStatus.METHOD_NOT_ALLOWED, "Only GET is allowed.", {"allow": "GET"})
         headers = {"content-type": exposition.CONTENT_TYPE, "cache-control": "no-store"}
-        return Response(HTTPStatus.OK, headers, self._report.text())
+        return Response(HTTPStatus.OK, headers, self._report.text(environ.get(READINESS)))
 
 
 class OperatorCheck:

@@ -20,8 +20,11 @@ from typing import Any, TypeGuard, TypeVar
 from cryptography import x509
 
 from objstore import __version__
+from objstore.config.cluster import FILE_NAME, load_cluster
+from objstore.config.errors import ConfigError
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import event_backlogs
+from objstore.daemon.reconstruction_report import ReconstructionReport
 from objstore.daemon.settings import kind_of
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.ring.formats.ring_file import RingFileError, load_header
@@ -100,10 +103,24 @@ EVENT_METRICS = tuple(
         ("target_failing", "1 if the last delivery to a target failed, and otherwise 0."),
     )
 )
+FRAGMENT_METRICS = tuple(
+    MetricDefinition(f"objstore_erasure_{name}", "gauge", text, ("policy",))
+    for name, text in (
+        ("spare_fragments", "Number of further fragments that the worst object on this node can lose."),
+        ("degraded_objects", "Number of objects in this node's share that lack a fragment."),
+        ("lost_objects", "Number of objects in this node's share that have too few fragments to be read."),
+    )
+)
+RECONSTRUCTION = MetricDefinition(
+    "objstore_reconstruction_fragments",
+    "gauge",
+    "Fragments that the reconstructor's current or last pass has found missing, by state (restored or waiting).",
+    ("state",),
+)
 COMMON_METRICS = (LAST_SEEN, BUILD, RING, CERTIFICATE)
 STORAGE_METRICS = (
     DRIVE_SIZE, DRIVE_AVAILABLE, DRIVE_MOUNTED, DRIVE_ERRORS, QUARANTINED, PENDINGS, OLDEST_PENDING, REPLICATED,
-    PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE, *EVENT_METRICS,
+    PASS_STARTED, PASS_TOOK, PASS_FAILURES, DONE, *EVENT_METRICS, *FRAGMENT_METRICS, RECONSTRUCTION,
 )  # fmt: skip
 DEFINITIONS = (*COMMON_METRICS, *STORAGE_METRICS)
 
@@ -130,7 +147,22 @@ class NodeMetrics:
 
     def families(self) -> list[MetricFamily]:
         """Returns the current metrics, omitting those that cannot be read. A slow drive blocks the call."""
-        return [*self._common_families(), *(_storage_families(self._storage) if self._storage is not None else ())]
+        if self._storage is None:
+            return list(self._common_families())
+        return [*self._common_families(), *_storage_families(self._storage), *self._fragment_families(self._storage)]
+
+    def _fragment_families(self, storage: StorageMetricSources) -> Iterator[MetricFamily]:
+        report = ReconstructionReport.of(_recon(storage, "object") if storage.kind == "object" else {})
+        if not report.policies:
+            return
+        names = self._read_cached(self._swift_dir / FILE_NAME, _policy_names) or {}
+        families, progress = [MetricFamily(each) for each in FRAGMENT_METRICS], MetricFamily(RECONSTRUCTION)
+        for index, health in report.policies.items():
+            for family, value in zip(families, health, strict=True):
+                family.add(value, names.get(index, str(index)))
+        progress.add(report.done, "restored")
+        progress.add(report.total - report.done, "waiting")
+        yield from (*families, progress)
 
     def _common_families(self) -> Iterator[MetricFamily]:
         last_seen, build, rings, certificate = map(MetricFamily, COMMON_METRICS)
@@ -158,6 +190,13 @@ class NodeMetrics:
             return None
         found: T | None = known[1]
         return found
+
+
+def _policy_names(path: Path) -> dict[int, str]:
+    try:
+        return {policy.index: policy.name for policy in load_cluster(path.parent).policies}
+    except ConfigError:
+        return {}
 
 
 def _ring_version(path: Path) -> int | None:

@@ -7,27 +7,32 @@ responded, so one frozen node does not make a probe with a short timeout fail.
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from functools import partial
 
-from objstore.consistency.quorum import required_replicas
+from objstore.consistency.fault_tolerance import fewest_available
+from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
+from objstore.core.policy import Policy
 from objstore.http.wsgi.readiness import ReadinessQuestion
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.readiness.coverage import is_covered
 from objstore.proxy.readiness.survey import DEADLINE_S, DriveSurvey, RingSurvey
+from objstore.proxy.readiness.tolerance import SurveyedTolerance
 from objstore.proxy.services import Services
 from objstore.ring.local import served_devices
 from objstore.ring.model import Ring
 from objstore.runtime import green
 from objstore.runtime.concurrency.single_flight import SingleFlight
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.wire.request import POLICY_INDEX
+from objstore.wire.request import of_policy
 
 CACHE_S = 1.0
 PROBES_PER_S = 100
 """In a large cluster a survey is reused for longer, so that a worker's average rate stays below this."""
 _EVALUATE_AT_S = (0.2, 0.6, DEADLINE_S + 0.5)
 """The ages at which a survey that has not ended is evaluated. Kubernetes waits 1 s for a probe by default."""
+_SCRAPE_WAIT_S = 0.5
+"""A scrape of the metrics waits this long for a survey, and otherwise reports the previous one."""
 _ABSENT = ".readiness"
 
 
@@ -39,10 +44,14 @@ class ClusterReadiness:
         self._flights: SingleFlight[bool] = SingleFlight()
         self._scans: dict[tuple[str, ReadinessQuestion], tuple[Ring, Set[int], bool]] = {}
         self._problem = ""
+        self._full_survey: DriveSurvey | None = None
+        self._tolerance = SurveyedTolerance(services.cluster.policies)
+        self._tolerated: dict[str, dict[str, int]] = {}
 
     def is_ready(self, question: ReadinessQuestion) -> bool:
         if self._survey is None or _has_expired(self._survey):
-            self._survey, self._verdicts = DriveSurvey(self._services.caller, self._rings()), {}
+            rings = self._rings({"object": self._services.cluster.policies.default})
+            self._survey, self._verdicts = DriveSurvey(self._services.caller, rings), {}
             green.spawn(self._survey.run)
         verdicts = self._verdicts
         if question not in verdicts:
@@ -50,22 +59,43 @@ class ClusterReadiness:
         return verdicts[question]
 
     def quorum(self, question: ReadinessQuestion) -> int:
-        place = self._services.object_place(self._services.cluster.policies.default.index, *[_ABSENT] * 3)
+        policy = self._services.cluster.policies.default
+        if policy.erasure is not None:
+            is_read = question is ReadinessQuestion.READ
+            return fragment_read_quorum(policy.erasure) if is_read else fragment_write_quorum(policy.erasure)
+        place = self._services.object_place(policy.index, *[_ABSENT] * 3)
         if question is ReadinessQuestion.READ and not place.settings.is_strong:
             return 1
         return required_replicas(len(place.primaries), is_strong=place.settings.is_strong)
 
-    def _rings(self) -> dict[str, RingSurvey]:
-        services, policy = self._services, self._services.cluster.policies.default.index
+    def tolerated_failures(self) -> Mapping[str, Mapping[str, int]]:
+        if self._full_survey is None or _has_expired(self._full_survey):
+            self._evaluate_full_survey()
+            policies = {policy.ring_name: policy for policy in self._services.cluster.policies}
+            self._full_survey = DriveSurvey(self._services.caller, self._rings(policies))
+            green.spawn(self._full_survey.run)
+        self._full_survey.wait(_SCRAPE_WAIT_S)
+        self._evaluate_full_survey()
+        return self._tolerated
+
+    def _evaluate_full_survey(self) -> None:
+        if self._full_survey is not None and self._full_survey.ended_s is not None:
+            found = self._tolerance.by_policy(self._full_survey.rings)
+            self._tolerated = {name: counts._asdict() for name, counts in found.items()}
+
+    def _rings(self, policies: Mapping[str, Policy]) -> dict[str, RingSurvey]:
+        """Returns empty surveys of the database rings and of some policies' rings, which get the given names."""
+        services, default = self._services, self._services.cluster.policies.default
         places = {
-            "account": services.account_place(_ABSENT),
-            "container": services.container_place(_ABSENT, _ABSENT),
-            "object": services.object_place(policy, _ABSENT, _ABSENT, _ABSENT),
+            "account": (services.account_place(_ABSENT), default),
+            "container": (services.container_place(_ABSENT, _ABSENT), default),
+            **{name: (services.object_place(each.index, *[_ABSENT] * 3), each) for name, each in policies.items()},
         }
-        headers = [(POLICY_INDEX, str(policy))]
         return {
-            name: RingSurvey(place.ring, place.settings.is_strong, BackendRequest("HEAD", place.path, headers))
-            for name, place in places.items()
+            name: RingSurvey(
+                place.ring, place.settings.is_strong, BackendRequest("HEAD", place.path, [of_policy(policy.index)])
+            )
+            for name, (place, policy) in places.items()
         }
 
     def _decide(self, survey: DriveSurvey, question: ReadinessQuestion) -> bool:
@@ -88,9 +118,19 @@ class ClusterReadiness:
             usable -= _local_ids(found)
         known = self._scans.get((name, question))
         if known is None or known[0] is not found.ring or known[1] != usable:
-            verdict = is_covered(found.ring, usable, is_strong=found.is_strong, is_write=is_write, pause=green.sleep)
-            known = self._scans[name, question] = found.ring, usable, verdict
+            known = self._scans[name, question] = found.ring, usable, self._scan(name, found, usable, question)
         return known[2]
+
+    def _scan(self, name: str, found: RingSurvey, usable: Set[int], question: ReadinessQuestion) -> bool:
+        policies, is_write = self._services.cluster.policies, question is not ReadinessQuestion.READ
+        if name == "object" and policies.default.erasure is not None:
+            needed = self.quorum(question)
+        elif name != "object" and policies.has_erasure_coding and found.is_strong and not is_write:
+            needed = quorum_size(len(found.ring.rows))
+        else:
+            return is_covered(found.ring, usable, is_strong=found.is_strong, is_write=is_write, pause=green.sleep)
+        failed = {device.id for device in found.drives} - usable
+        return not failed or fewest_available(found.ring, failed) >= needed
 
     def _log_change(self, survey: DriveSurvey, lacking: list[str]) -> None:
         """Logs the cause, which the response does not reveal."""

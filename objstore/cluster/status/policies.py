@@ -1,0 +1,152 @@
+"""The part of `objstore status` that states how many more failures each policy tolerates, and the repair's progress.
+
+Two sources give the figure, and the lower one counts. The rings and the unavailable drives show what a fully written
+object has left. The reconstructors report objects that lack fragments on drives which are available.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem
+from objstore.cluster.local.consistency_settings import strong_rings
+from objstore.cluster.policies.guarantees import failures_text, scheme_text
+from objstore.config.cluster import load_cluster
+from objstore.config.errors import ConfigError
+from objstore.consistency.fault_tolerance import (
+    FailureCounts,
+    database_tolerance,
+    fewest_available,
+    object_tolerance,
+    slots_per_node,
+    weakest,
+)
+from objstore.core.policy import Policies, Policy
+from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport
+from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.model import Ring
+from objstore.runtime.net.listen import Address
+
+_DATABASES = ("account", "container")
+
+
+@dataclass(frozen=True, slots=True)
+class _RingTolerance:
+    drives: FailureCounts
+    nodes: FailureCounts
+
+
+def configured_policies(directory: ClusterDirectory) -> Policies | None:
+    """Returns the policies, or None if swift.conf cannot be read, which status reports as a separate problem."""
+    try:
+        return load_cluster(directory.etc).policies
+    except ConfigError:
+        return None
+
+
+def policy_status(
+    directory: ClusterDirectory, lost: Collection[tuple[Address, str]] | None, report: ReconstructionReport
+) -> dict[str, Any]:
+    """Returns the fields `policies` and `reconstruction` of a status report. It raises nothing.
+
+    lost: The drives that are unavailable or not in sync, as in ClusterSnapshot.lost. If the state of other machines is
+    unknown, this is None and no policy is listed.
+    """
+    policies, rows = configured_policies(directory), []
+    if policies is not None and lost is not None:
+        try:
+            names = [*_DATABASES, *(policy.ring_name for policy in policies)]
+            rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
+            rows = policy_rows(policies, rings, lost, strong_rings(directory), report)
+        except RingFileError:
+            pass  # The comparison of the rings reports it.
+    return {"policies": rows, "reconstruction": {"done": report.done, "total": report.total}}
+
+
+def policy_rows(
+    policies: Policies,
+    rings: Mapping[str, Ring],
+    lost: Collection[tuple[Address, str]],
+    strong: Collection[str],
+    report: ReconstructionReport,
+) -> list[dict[str, Any]]:
+    """Returns the further failures that each policy tolerates, as JSON values. This function does no I/O.
+
+    strong: The names of the rings with strong consistency.
+    """
+
+    def tolerance(name: str, policy: Policy | None = None) -> _RingTolerance:
+        ring, is_strong = rings[name], name in strong
+        slots, left = fewest_available(ring, ()), fewest_available(ring, unavailable_ids(ring, lost))
+        if policy is None:
+            drives = database_tolerance(slots, has_erasure_coding=policies.has_erasure_coding, is_strong=is_strong)
+        else:
+            drives = object_tolerance(slots, policy.erasure, is_strong=is_strong)
+        drives = drives.after(slots - left)
+        if policy is not None and (health := report.policies.get(policy.index)) is not None:
+            drives = weakest([drives, drives._replace(data=health.tolerance, reads=health.tolerance)])
+        return _RingTolerance(drives, drives.in_nodes(slots_per_node(ring.rows, ring.devices)))
+
+    databases, rows = [tolerance(name) for name in _DATABASES], []
+    for policy in policies:
+        ring, parts = rings[policy.ring_name], [tolerance(policy.ring_name, policy), *databases]
+        health = report.policies.get(policy.index, FragmentHealth(0))
+        has_several_nodes = len({device.machine for device in ring.devices if device is not None}) > 1
+        rows.append(
+            {
+                "name": policy.name,
+                "scheme": scheme_text(policy.erasure or ring.replica_count),
+                "is_erasure_coded": policy.erasure is not None,
+                "drive_failures": weakest(each.drives for each in parts)._asdict(),
+                "node_failures": weakest(each.nodes for each in parts)._asdict() if has_several_nodes else None,
+                "degraded_objects": health.degraded,
+                "lost_objects": health.lost,
+            }
+        )
+    return rows
+
+
+def unavailable_ids(ring: Ring, lost: Collection[tuple[Address, str]]) -> set[int]:
+    """Returns the IDs of a ring's drives that are in `lost`, which has the form of ClusterSnapshot.lost."""
+    return {
+        device.id
+        for device in ring.devices
+        if device is not None and any(((device.ip, device.port), name) in lost for name in ("", device.device))
+    }
+
+
+def fragment_problems(policies: Policies | None, report: ReconstructionReport) -> Iterator[HealthProblem]:
+    """Yields a problem for each policy with objects that lack fragments."""
+    for policy in policies or ():
+        health = report.policies.get(policy.index)
+        if health is not None and health.lost:
+            text = f"policy {policy.name}: {_objects(health.lost)} too few fragments to be read"
+            yield HealthProblem(ClusterHealth.DATA_AT_RISK, "lost-objects", "", text)
+        elif health is not None and health.degraded:
+            severity = ClusterHealth.DEGRADED if health.tolerance > 0 else ClusterHealth.DATA_AT_RISK
+            text = f"policy {policy.name}: {_objects(health.degraded)} missing fragments"
+            yield HealthProblem(severity, "fragments", "", text)
+
+
+def policy_lines(report: Mapping[str, Any]) -> Iterator[str]:
+    """Formats the result of policy_status(), or yields nothing for a report of an earlier release."""
+    for row in report.get("policies", ()):
+        scheme = row["scheme"] if row["is_erasure_coded"] else f"{row['scheme']} replica{'s' * (row['scheme'] != '1')}"
+        drives, nodes = row["drive_failures"], row["node_failures"] or {}
+        data = f"data survives {failures_text(drives['data'], nodes.get('data'), more=True)}"
+        writes = f"writes tolerate {failures_text(drives['writes'], nodes.get('writes'), more=True)}"
+        if drives["writes"] < 0:
+            writes = "some reads and writes are failing" if drives["reads"] < 0 else "some writes are failing"
+        yield f"Policy:   {row['name']} ({scheme}): {data if drives['data'] >= 0 else 'some data is unavailable'}"
+        yield f"          {writes}"
+    progress = report.get("reconstruction")
+    if progress and progress["done"] < progress["total"]:
+        done, total = progress["done"], progress["total"]
+        yield f"Repair:   {done:,} of {total:,} fragments restored ({100 * done // total} %)"
+
+
+def _objects(count: int) -> str:
+    return "1 object has" if count == 1 else f"{count:,} objects have"
