@@ -5,7 +5,7 @@
     POST /api/v1/logins        a Keystone token
     POST /api/v1/openid-…      the two steps of a login with OpenID Connect (openid/login.py)
     POST /api/v1/links         the signature of a temporary URL
-    …    /auth/v1.0, /v1/…     the Swift API, forwarded to the local proxy (forwarding.py)
+    …    /auth/v1.0, /v1/…     the Swift API with /info, forwarded to the local proxy (forwarding.py)
     …    /api/v1/…             the cluster, its users and keys, for cluster administrators (callers.py)
 
 doc/operations/console.md documents the API. Responses are JSON. An error has a status and the body {"error": text}.

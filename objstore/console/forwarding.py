@@ -24,7 +24,7 @@ from objstore.runtime.net.listen import format_address
 
 VIA = ("Via", "1.1 objstore-console")
 """This header keeps the proxy from taking a request for that of a local operator."""
-_LOGIN_PATH, _STORAGE_PREFIX = "/auth/v1.0", "/v1/"
+_PATHS, _STORAGE_PREFIX = ("/auth/v1.0", "/info"), "/v1/"
 _BLOCK_BYTES = 256 * 1024
 _TIMEOUT_S = 600.0
 """The limit for each wait. The proxy responds to a manifest or a bulk deletion only when it has done all the work."""
@@ -66,7 +66,7 @@ class ProxyForwarder:
 
     @staticmethod
     def handles(path: str) -> bool:
-        return path == _LOGIN_PATH or path.startswith(_STORAGE_PREFIX)
+        return path in _PATHS or path.startswith(_STORAGE_PREFIX)
 
     def forward(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Responds as a WSGI application. Raises ConsoleRefused, or the error of reading the request's body."""

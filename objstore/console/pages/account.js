@@ -209,8 +209,17 @@ export class Account {
      * @param {string} name
      * @param {boolean} keepsVersions whether versioning is enabled
      */
-    async makeContainer(name, keepsVersions) {
-        await this.ask("PUT", name, { headers: keepsVersions ? { "X-Versions-Enabled": "true" } : {} });
+    async makeContainer(name, keepsVersions, policy = "") {
+        await this.ask("PUT", name, { headers: { ...(keepsVersions && { "X-Versions-Enabled": "true" }), ...(policy && { "X-Storage-Policy": policy }) } });
+    }
+
+    /**
+     * Returns the storage policies that a new container can have, or none if the proxy does not publish them.
+     *
+     * @returns {Promise<{name: string, default?: boolean}[]>}
+     */
+    storagePolicies() {
+        return fetchOk(`${new URL(this.session.storageUrl).origin}/info`).then(async (response) => (await response.json()).swift.policies ?? []).catch(() => []);
     }
 
     /**

@@ -128,10 +128,18 @@ function openNewBucket(account, created) {
     const versionsLabel = element("label", { class: "check" }, versions, "Keep earlier versions of replaced and deleted objects");
     const lock = lockFields(null);
     const advice = element("p", { class: "faint" });
+    // The value of the default policy is "".
+    const policy = element("select", {});
+    const policyLabel = element("label", { hidden: true }, "Storage policy", policy);
+    void account.storagePolicies().then((policies) => {
+        policy.append(...policies.map((each) => element("option", { value: each.default ? "" : each.name, selected: Boolean(each.default) }, each.name)));
+        policyLabel.hidden = policies.length < 2;
+    });
     const command = commandNote(async () => {
         const bucket = name() || "my-bucket";
-        if (lock.isOn()) {
-            return objstore(account, "bucket", "create", bucket, "--lock", lock.option());
+        if (lock.isOn() || policy.value) {
+            const settings = lock.isOn() ? ["--lock", lock.option()] : versions.checked ? ["--versioning"] : [];
+            return objstore(account, "bucket", "create", bucket, ...(policy.value ? ["--policy", policy.value] : []), ...settings);
         }
         const versioning = aws(account, bucket, "s3api", "put-bucket-versioning", "--bucket", bucket, "--versioning-configuration", "Status=Enabled");
         const swift = `swift post ${quoted(bucket)}${versions.checked ? " -H 'X-Versions-Enabled: true'" : ""}`;
@@ -139,7 +147,7 @@ function openNewBucket(account, created) {
     });
     openForm({
         title: "New bucket",
-        content: [element("label", {}, "Name", field), advice, versionsLabel, lock.node, command.node],
+        content: [element("label", {}, "Name", field), advice, policyLabel, versionsLabel, lock.node, command.node],
         action: "Create",
         isReady() {
             const isOdd = name() !== "" && !isS3Name(name());
@@ -157,7 +165,7 @@ function openNewBucket(account, created) {
             if (await account.head(name())) {
                 throw new Error("A bucket with this name already exists.");
             }
-            await account.makeContainer(name(), versions.checked);
+            await account.makeContainer(name(), versions.checked, policy.value);
             try {
                 await (lock.isOn() && lock.save(account, name()));
             } catch (error) {

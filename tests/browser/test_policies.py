@@ -1,0 +1,36 @@
+"""The console offers the storage policies for a new bucket, and shows what each of them tolerates."""
+
+import pytest
+
+from tests.support.cluster import Cluster, until
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("policies") / "c", policies=("gold:3", "cold:2+2"), has_console=True) as found:
+        yield found
+
+
+def test_a_bucket_is_created_in_the_chosen_policy(owner, ask):
+    owner.presses("New bucket")
+    owner.types("Name", "backups")
+    owner.sees("Storage policy")
+    owner.chooses_option("Storage policy", "cold")
+    owner.sees("objstore bucket create backups --policy cold")
+    owner.presses("Create")
+    until(lambda: ask("HEAD", "/backups")[1].get("x-storage-policy") == "cold", "the bucket has the policy")
+    assert owner.complaints() == []
+
+
+def test_the_status_page_follows_the_failures(operator, cluster):
+    def cells():
+        return operator.runs(
+            "return [...document.querySelectorAll('tbody tr:last-child td')].map((td) => td.textContent)"
+        )
+
+    until(lambda: cells() == ["2 drives or 2 nodes", "2 drives or 2 nodes", "1 drive or 1 node"], "full tolerance")
+    with cluster.killed("n2"):
+        operator.reloads()
+        until(lambda: cells() == ["1 drive or 1 node", "1 drive or 1 node", "none"], "one failure fewer")
