@@ -53,6 +53,22 @@ groups:
           summary: "{{ $labels.device }} on {{ $labels.host }} is unmounted or unresponsive"
           description: Other replicas are serving its data. Restore or replace the drive.
           page: doc/operations/drives.md
+      - alert: ObjstoreWritesFail
+        expr: min by (policy) (objstore_policy_tolerated_failures{of="writes"}) < 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Too few drives of the policy {{ $labels.policy }} accept writes"
+          description: Drives are missing or full, or nodes are down. Run `objstore status` for details.
+          page: doc/operations/erasure-coding.md
+      - alert: ObjstoreNoSpareFragments
+        expr: min by (policy) (objstore_erasure_spare_fragments) <= 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Objects of the policy {{ $labels.policy }} cannot lose another fragment"
+          description: Restore or replace the failed drives, and keep the others running until the repair has finished.
+          page: doc/operations/erasure-coding.md
       - alert: ObjstoreDriveStalls
         expr: time() - objstore_node_seen_timestamp_seconds > 300
         for: 5m

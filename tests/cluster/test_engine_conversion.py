@@ -26,9 +26,9 @@ SIZES = (0, 10, 4096, 1 << 16, LARGE_BYTES)
 class Client:
     """Changes its own objects at random, and checks every response against what it has written."""
 
-    def __init__(self, cluster, name, count):
+    def __init__(self, cluster, name, count, container="c"):
         self._cluster, self._random = cluster, random.Random(name)
-        self._paths = [f"/c/{name}-{number}" for number in range(count)]
+        self._paths = [f"/{container}/{name}-{number}" for number in range(count)]
         self._known = {}
         for path in self._paths:
             self._put(path)

@@ -27,13 +27,20 @@ class Machine(Cluster):
     """One node. via: A member to join through, or None for the first node. token: The join token; "" requests one."""
 
     def __init__(
-        self, directory: Path, number: int, ports: PortBlock, via: Machine | None, token: str = "", **options: Any
+        self,
+        directory: Path,
+        number: int,
+        ports: PortBlock,
+        via: Machine | None,
+        token: str = "",
+        drive_count: int = 1,
+        **options: Any,
     ) -> None:
         super().__init__(directory / "etc", **options)
         self.number = number
         self.ip = f"127.0.0.{number}"
         self.zone = f"z{number}"
-        self.drives = [directory / "drives" / "d1"]
+        self.drives = [directory / "drives" / f"d{drive}" for drive in range(1, drive_count + 1)]
         self._block = ports
         self._via = via
         self._token = token

@@ -153,15 +153,14 @@ class NodeMetrics:
 
     def _fragment_families(self, storage: StorageMetricSources) -> Iterator[MetricFamily]:
         report = ReconstructionReport.of(_recon(storage, "object") if storage.kind == "object" else {})
-        if not report.policies:
-            return
         names = self._read_cached(self._swift_dir / FILE_NAME, _policy_names) or {}
         families, progress = [MetricFamily(each) for each in FRAGMENT_METRICS], MetricFamily(RECONSTRUCTION)
         for index, health in report.policies.items():
             for family, value in zip(families, health, strict=True):
                 family.add(value, names.get(index, str(index)))
-        progress.add(report.done, "restored")
-        progress.add(report.total - report.done, "waiting")
+        if report.policies:
+            progress.add(report.done, "restored")
+            progress.add(report.total - report.done, "waiting")
         yield from (*families, progress)
 
     def _common_families(self) -> Iterator[MetricFamily]:

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from objstore.core.policy import Policies
 from objstore.http.client.api import ConnectionPool
 from objstore.http.wsgi.readiness import ReadinessQuestion
 from objstore.peers.exchange import BackendCaller
@@ -39,7 +40,7 @@ def check(monkeypatch):
             services = SimpleNamespace(
                 caller=BackendCaller(pool, 60, 60),
                 logger=logging.getLogger("test"),
-                cluster=SimpleNamespace(policies=SimpleNamespace(default=SimpleNamespace(index=0))),
+                cluster=SimpleNamespace(policies=Policies.single()),
                 **dict.fromkeys(("account_place", "container_place", "object_place"), lambda *_: place),
             )
             return service.ClusterReadiness(services)

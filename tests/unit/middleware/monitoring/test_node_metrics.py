@@ -52,6 +52,19 @@ def test_rings_and_the_release(node):
     assert shown(metrics)["objstore_ring_version"] == {("object-1",): 8}
 
 
+def test_the_findings_of_the_reconstructor(node):
+    (node / "swift" / "swift.conf").write_text(
+        "[swift-hash]\nswift_hash_path_suffix = s\n[storage-policy:0]\nname = cold\n"
+    )
+    policies = {"0": {"tolerance": 1, "degraded": 40, "lost": 2}, "1": {"tolerance": "x"}, "y": 7}
+    tell(node, "object", reconstruction_stats={"policies": policies}, reconstruction_progress={"done": 12, "total": 52})
+    found = storage(node)
+    names = ("spare_fragments", "degraded_objects", "lost_objects")
+    assert [found[f"objstore_erasure_{name}"] for name in names] == [{("cold",): 1}, {("cold",): 40}, {("cold",): 2}]
+    assert found["objstore_reconstruction_fragments"] == {("restored",): 12, ("waiting",): 40}
+    assert storage(node, "container")["objstore_erasure_spare_fragments"] == {}
+
+
 def test_the_end_of_the_certificate(node):
     until = datetime.datetime(2031, 2, 3, tzinfo=datetime.UTC)
     file = node / "x.pem"

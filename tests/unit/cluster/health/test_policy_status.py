@@ -1,0 +1,72 @@
+"""The further failures that status reports for each policy, and the health of erasure-coded rings."""
+
+import pytest
+
+from objstore.cluster.health.diagnosis import request_impact
+from objstore.cluster.health.rules import ClusterSnapshot, health_problems, overall_health
+from objstore.cluster.status.collect import available_replica_counts
+from objstore.cluster.status.policies import fragment_problems, policy_lines, policy_rows
+from objstore.core.policy import ErasureScheme, Policies, Policy
+from objstore.daemon.reconstruction_report import FragmentHealth, ReconstructionReport, combined_report
+from tests.support.ring_holder import PORTS, make_builder, node
+
+POLICIES = Policies([Policy(0, "gold", is_default=True), Policy(1, "cold", erasure=ErasureScheme(4, 2))])
+REPLICAS = {"account": 4, "container": 4, "object": 3, "object-1": 6}
+RINGS = {name: make_builder(name, nodes=6, replicas=count).to_ring() for name, count in REPLICAS.items()}
+NO_REPORT = ReconstructionReport()
+
+
+def down(count):
+    return {((node(number + 1).ip, port), "") for number in range(count) for port in PORTS.values()}
+
+
+@pytest.mark.parametrize(
+    ("failed", "report", "gold", "cold"),
+    [
+        (0, NO_REPORT, (2, 1, 1), (2, 2, 1)),
+        (1, NO_REPORT, (1, 0, 0), (1, 1, 0)),
+        (2, NO_REPORT, (0, -1, -1), (0, 0, -1)),
+        (0, ReconstructionReport({1: FragmentHealth(1, 5)}), (2, 1, 1), (1, 1, 1)),
+        (1, ReconstructionReport({1: FragmentHealth(2)}), (1, 0, 0), (1, 1, 0)),
+    ],
+)
+def test_the_further_failures_of_data_reads_and_writes(failed, report, gold, cold):
+    rows = policy_rows(POLICIES, RINGS, down(failed), RINGS.keys(), report)
+    assert [tuple(row["drive_failures"].values()) for row in rows] == [gold, cold]
+    assert [tuple(row["node_failures"].values()) for row in rows] == [gold, cold]
+
+
+@pytest.mark.parametrize(
+    ("failed", "health", "impact"),
+    [
+        (1, "DEGRADED", "Requests are served"),
+        (2, "DATA AT RISK", "Reads are served"),
+        (3, "DATA AT RISK", "Requests are failing"),
+    ],
+)
+def test_the_health_follows_the_quorums_of_the_scheme(failed, health, impact):
+    rings = {name: ring for name, ring in RINGS.items() if name != "object"}
+    copies = tuple(available_replica_counts(rings, down(failed), RINGS.keys(), POLICIES))
+    problems = health_problems(ClusterSnapshot(copies=copies), 0)
+    assert overall_health(problems) == health and impact in request_impact(problems, copies).text
+    assert f"object-1 ring: 32 partitions with {6 - failed} of 6 fragments available" in [
+        each.text for each in problems
+    ]
+
+
+def test_the_reports_of_the_nodes_are_combined():
+    reports = [
+        ReconstructionReport({1: FragmentHealth(1, 3)}, 1, 3),
+        ReconstructionReport({1: FragmentHealth(0, 2)}, 1, 5),
+    ]
+    report = combined_report(ReconstructionReport.of(each.to_json()) for each in reports)
+    [problem] = fragment_problems(POLICIES, report)
+    assert (problem.severity, problem.text) == ("DATA AT RISK", "policy cold: 5 objects have missing fragments")
+    rows = policy_rows(POLICIES, RINGS, (), RINGS.keys(), report)
+    assert list(
+        policy_lines({"policies": rows[1:], "reconstruction": {"done": report.done, "total": report.total}})
+    ) == [
+        "Policy:   cold (4+2): data survives no further failure",
+        "          writes tolerate 1 more failed drive or 1 failed node",
+        "Repair:   2 of 8 fragments restored (25 %)",
+    ]
