@@ -23,7 +23,7 @@ from objstore.object.updates.intent_markers import OpenChange, OpenChanges
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, Absent, Engine, Engines, StoredObject
+from objstore.storage.engine import CONTENT_TYPE, CRC_ETAG, CRC_HEADER, ETAG, Absent, Engine, Engines, StoredObject
 from objstore.storage.resolve import versions_of
 from objstore.wire.consistency.times import STALE_HEADERS
 from objstore.wire.expiry_queue import ExpiryQueue
@@ -35,7 +35,7 @@ T = TypeVar("T")
 _HEADER_KEYS = ("HTTP_", "CONTENT_")
 _USER_METADATA = ("x-object-meta-", "x-object-transient-sysmeta-")
 _METADATA = (*_USER_METADATA, "x-object-sysmeta-")
-_NEVER_KEPT = frozenset({"content-length", "etag", "deleted", CRC_HEADER})
+_NEVER_KEPT = frozenset({"content-length", "etag", "deleted", CRC_HEADER, CRC_ETAG})
 
 
 @dataclass(frozen=True)

@@ -26,23 +26,31 @@ from objstore.storage.packing import PackedObjects
 from objstore.storage.replicas import ObjectReplica, OpenReplica, ScrubResult
 from objstore.storage.resolve import LiveSet, ObjectFile, versions_of
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
-from objstore.wire.fragments import OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
-from objstore.wire.header_values import count
+from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_LENGTH, CommitResult, Fragment, FragmentVersions
+from objstore.wire.header_values import Header, count
 
 CRC_HEADER = "x-object-sysmeta-objstore-crc32c"
 """The metadata key of the body's CRC32C, in 8 hex digits. It is written on every PUT and never shown to clients."""
+CRC_ETAG = CRC_HEADER + "-etag"
+"""The ETag of the fragment archive that CRC_HEADER belongs to.
+
+Swift gives a fragment that it rebuilds all metadata of another fragment except the ETag, and so a wrong CRC32C.
+"""
 TIMESTAMP, CONTENT_LENGTH, CONTENT_TYPE, ETAG = "x-timestamp", "content-length", "content-type", "etag"
 CONTENT_TYPE_TIMESTAMP = "content-type-timestamp"
 
 
 def data_headers(timestamp: Timestamp, headers: Mapping[str, str], size_bytes: int, crc: int) -> dict[str, str]:
     """Returns the metadata of an upload: the given headers, plus the timestamp, length and checksum."""
-    return {
-        TIMESTAMP: timestamp.internal,
-        **headers,
-        CONTENT_LENGTH: str(size_bytes),
-        CRC_HEADER: crc_text(crc),
-    }
+    stored = {TIMESTAMP: timestamp.internal, **headers, CONTENT_LENGTH: str(size_bytes), CRC_HEADER: crc_text(crc)}
+    if FRAGMENT_INDEX in headers and ETAG in headers:
+        stored[CRC_ETAG] = headers[ETAG]
+    return stored
+
+
+def has_foreign_crc(header: Header) -> bool:
+    """Returns whether metadata has the CRC32C of another fragment archive than the one that it describes."""
+    return header(CRC_ETAG) not in (None, header(ETAG))
 
 
 @dataclass(frozen=True, slots=True)

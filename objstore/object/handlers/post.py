@@ -179,6 +179,8 @@ def _manifest(request: Request, stored: StoredObject, timestamp: Timestamp) -> d
 def _accepted(stored: StoredObject, content_type: str, more: MoreHeaders) -> Response:
     headers = {TYPE: content_type}
     headers.update(
-        (name, value) for name, value in stored.headers.items() if name.startswith(_SYSMETA) and name != CRC_HEADER
+        (name, value)
+        for name, value in stored.headers.items()
+        if name.startswith(_SYSMETA) and not name.startswith(CRC_HEADER)
     )
     return plain(HTTPStatus.ACCEPTED, headers={**headers, **more})

@@ -24,7 +24,7 @@ from objstore.object.handlers.promise import retry_while_promised
 from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject
+from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject, has_foreign_crc
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.fragments import OBJECT_ETAG, Fragment
 from objstore.wire.object_change import is_replicated, next_part_power
@@ -181,7 +181,7 @@ class PutBody:
         """
         header = self._request.header
         text = header(CRC_HEADER)
-        if text and is_replicated(header):
+        if text and is_replicated(header) and not has_foreign_crc(header):
             return parse_crc(text)
         return parse_crc(header(_CRC_FOOTER)) if self._is_fragment else None
 

@@ -158,7 +158,7 @@ class RecordReceiver:
 
 @lru_cache(maxsize=64)
 def _is_stored(header: str) -> bool:
-    return header == CONTENT_TYPE or (is_metadata(header) and header != CRC_HEADER)
+    return header == CONTENT_TYPE or (is_metadata(header) and not header.startswith(CRC_HEADER))
 
 
 def _current(batch: Batch, address: ObjectAddress) -> StoredObject | Absent:

@@ -44,7 +44,16 @@ from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import Address
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_LENGTH, CONTENT_TYPE, CRC_HEADER, ETAG, Absent, CachedReader, StoredObject
+from objstore.storage.engine import (
+    CONTENT_LENGTH,
+    CONTENT_TYPE,
+    CRC_ETAG,
+    CRC_HEADER,
+    ETAG,
+    Absent,
+    CachedReader,
+    StoredObject,
+)
 from objstore.storage.engines import local_readers_for
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import LiveSet
@@ -242,6 +251,7 @@ def object_headers(stored: StoredObject) -> dict[str, str]:
     add_timestamps(headers, stored.timestamp, stored.data_timestamp)
     if stored.versions is not None:
         del headers[DURABLE]
+        headers.pop(CRC_ETAG, None)
         headers |= stored.versions.swift_headers() | stored.versions.headers()
     return headers
 

@@ -93,7 +93,7 @@ class DiskEngine:
         self._reclaim_age_s = reclaim_age_s
         self._settings = settings or WriteSettings()
         self._other_records = other_records
-        self._erasure_coded = erasure_coded
+        self.erasure_coded = erasure_coded
 
     def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:
         directory = self._layout(address.device, address.policy_index).object(address)
@@ -302,7 +302,7 @@ class DiskEngine:
         if not _is_partition(partition) or not _is_directory(device, directory):
             return {}
         with disk_errors(device):
-            return PartitionHashes(self.fs, directory, policy_index in self._erasure_coded).current(
+            return PartitionHashes(self.fs, directory, policy_index in self.erasure_coded).current(
                 self._rules(),
                 lambda path: self._move_to_quarantine(layout, policy_index, path),
                 recalculate=recalculate,

@@ -24,6 +24,7 @@ from typing import NamedTuple
 from objstore.core import pickles
 from objstore.core.http.headers import lowered, title
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.engine import CRC_ETAG, CRC_HEADER, has_foreign_crc
 
 CHUNK_BYTES = 65_536
 OVERFLOW_HEAD_BYTES = 512
@@ -95,6 +96,8 @@ def _decode(blob: bytes) -> Metadata:
     name = headers.pop("name", None)
     if name is None:
         raise BadMetadata("metadata has no name")
+    if CRC_ETAG in headers and has_foreign_crc(headers.get):
+        headers = {key: value for key, value in headers.items() if key not in (CRC_HEADER, CRC_ETAG)}
     return Metadata(name, headers)
 
 

@@ -12,7 +12,7 @@ The live set of an object is resolve() over the names of both forms.
     objects, batch, writer      reads and writes of objects, in either form
     drive                       one policy on one drive: its log together with its files
     stored_partition, bulk      replication and audit
-    conversion                  moving objects from one form to the other
+    conversion, archive_etags   moving objects from one form to the other
     engine, local_reader, inspection      the interfaces of storage/
 
 A thread that needs both a partition's lock and the log's lock takes the partition's first.

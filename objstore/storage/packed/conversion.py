@@ -16,12 +16,13 @@ from typing import NamedTuple
 
 from objstore.runtime.checksum import crc32c
 from objstore.storage.address import ObjectAddress
-from objstore.storage.engine import CONTENT_LENGTH, CRC_HEADER, ETAG, TIMESTAMP, data_headers
+from objstore.storage.engine import CONTENT_LENGTH, CRC_ETAG, CRC_HEADER, ETAG, TIMESTAMP, data_headers
 from objstore.storage.files import audit, removal
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import read_metadata
 from objstore.storage.fragments import is_committed, unmarked
 from objstore.storage.integrity import body_problem
+from objstore.storage.packed.archive_etags import add_archive_etags
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import ObjectParts, consistently
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, Record, encode_metadata
@@ -48,13 +49,15 @@ class Conversion:
         self._drive = drive
         self._partition = partition
         self._moves = self._packable() if drive.is_packing else self._unpackable()
+        needs_etags = not drive.is_packing and drive.policy_index in drive.files.erasure_coded
+        self._completed = add_archive_etags(drive, partition) if needs_etags else iter(())
 
     def step(self, limit: int) -> int:
         """Moves up to `limit` objects, and returns their number. It is 0 only at the end of the pass."""
         moved = 0
         while moved < limit and (moves := list(islice(self._moves, min(limit - moved, BATCH_OBJECTS)))):
             moved += self._pack(moves) if self._drive.is_packing else self._unpack(moves)
-        return moved
+        return moved or sum(1 for _ in islice(self._completed, 1))
 
     def _packable(self) -> Iterator[_Move]:
         drive = self._drive
@@ -88,7 +91,7 @@ class Conversion:
                 name.endswith(DATA) and _is_corrupt(headers, body, crc)
             ):
                 return {}
-            derived = (CONTENT_LENGTH, CRC_HEADER, TIMESTAMP) if name.endswith(DATA) else ()
+            derived = (CONTENT_LENGTH, CRC_HEADER, CRC_ETAG, TIMESTAMP) if name.endswith(DATA) else ()
             found[name] = Record(path, {key: headers[key] for key in headers if key not in derived}, body, crc)
         return found
 
@@ -133,13 +136,13 @@ class Conversion:
             for file in filter(None, (*bodies, live.tombstone, live.content_type_meta, live.meta)):
                 if file.name in records:
                     name, (path, headers, body, crc) = file.name, records[file.name]
-                    if file in bodies:
-                        headers = data_headers(file.timestamp, headers, len(body), crc)
                     if file in live.fragments:
                         # Swift needs the ETag of an archive. A file records its commit in its name, without a marker.
                         headers.setdefault(ETAG, md5(body, usedforsecurity=False).hexdigest())
                         if is_committed(live, file.timestamp) and file in unmarked(live, file.timestamp):
                             name = committed_name(name)
+                    if file in bodies:
+                        headers = data_headers(file.timestamp, headers, len(body), crc)
                     headers = {TIMESTAMP: file.timestamp.internal, **headers}
                     drive.files.restore(address._replace(name=path), name, headers, body)
             if live.data is not None and live.markers:

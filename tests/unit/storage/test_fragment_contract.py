@@ -257,6 +257,16 @@ def test_a_legacy_marker_commits_in_both_forms(tmp_path, clock):
         assert archive_of(engine, ADDRESS) == b"archive"
 
 
+def test_the_checksum_that_swift_copies_to_a_rebuilt_fragment_is_ignored(tmp_path, clock):
+    engine = make_disk_engine(tmp_path, clock)
+    store_fragment(engine, ADDRESS, Fragment(T1, 0), b"source", etag=md5(b"source").hexdigest())
+    with engine.open(ADDRESS) as source:
+        headers = source.headers | fragment_metadata(1) | {"etag": md5(b"target").hexdigest()}
+    engine.restore(ADDRESS, f"{T1.internal}#1#d.data", headers, b"target")
+    with engine.open(ADDRESS) as rebuilt:
+        assert (source.crc32c, rebuilt.crc32c) == (crc32c(b"source"), None)
+
+
 @pytest.mark.parametrize("make", [make_disk_engine, make_packed_engine])
 def test_a_read_quarantines_only_the_damaged_fragment(tmp_path, clock, make):
     engine = make(tmp_path, clock)
@@ -269,6 +279,16 @@ def test_a_read_quarantines_only_the_damaged_fragment(tmp_path, clock, make):
 
 
 # The packed engine
+
+
+def test_unpacking_gives_every_archive_the_etag_that_swift_needs(tmp_path, clock):
+    committed(make_packed_engine(tmp_path, clock), T1)
+    store_fragment(make_packed_engine(tmp_path, clock), ADDRESS, prepared(T2), LARGE)
+    engine = make_packed_engine(tmp_path, clock, is_packing=False, erasure_coded={0})
+    assert [convert(engine), convert(engine), fragments(engine)] == [2, 0, (prepared(T2), Fragment(T1, 0))]
+    for preferences, body in ((None, b"old"), ([], LARGE)):
+        with engine.open(ADDRESS, preferences) as stored:
+            assert (stored.etag, stored.crc32c) == (md5(body).hexdigest(), crc32c(body))
 
 
 def test_a_commit_does_not_write_the_body_again(tmp_path, clock):
