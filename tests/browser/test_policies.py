@@ -31,6 +31,9 @@ def test_the_status_page_follows_the_failures(operator, cluster):
         )
 
     until(lambda: cells() == ["2 drives or 2 nodes", "2 drives or 2 nodes", "1 drive or 1 node"], "full tolerance")
+    operator.fits(360, 500)
+    assert operator.runs("const box = document.querySelector('table').getBoundingClientRect(); return box.right <= 360")
+    operator.fits(1280, 800)
     with cluster.killed("n2"):
         operator.reloads()
         until(lambda: cells() == ["1 drive or 1 node", "1 drive or 1 node", "none"], "one failure fewer")

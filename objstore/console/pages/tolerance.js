@@ -26,9 +26,9 @@ export function toleranceSection(policies, { done, total }) {
         return [];
     }
     const head = ["Policy", ...COLUMNS.map(([, heading]) => heading)].map((text) => element("th", { scope: "col" }, text));
-    const table = element("table", { "aria-label": "Further failures tolerated" }, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...policies.map(policyRow)));
+    const table = element("table", { class: "wrapping", "aria-label": "Further failures tolerated" }, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...policies.map(policyRow)));
     const repair = element("p", {}, `Restored ${numberText(done)} of ${countText(total, "missing fragment")}. `, element("progress", { max: total, value: done, "aria-label": "Fragments restored" }));
-    return [element("div", { class: "bar" }, element("h2", {}, "Further failures tolerated")), element("div", { class: "scrolled" }, table), ...(done < total ? [repair] : [])];
+    return [element("div", { class: "bar" }, element("h2", {}, "Further failures tolerated")), table, ...(done < total ? [repair] : [])];
 }
 
 /** @param {PolicyState} policy */
