@@ -135,10 +135,11 @@ class PolicyAdmin:
             index = client.create_policy(wanted)
             client.push(is_forced=False)
         policy = replace(policy, index=index)
-        on_step("reloading the nodes, so that every server knows the policy")
-        self._take_step(INTRODUCE, policy)
-        on_step("reloading the nodes, so that clients can choose it")
-        self._take_step(DEFAULT if is_default else OFFER, policy)
+        last = DEFAULT if is_default else OFFER
+        for step, purpose in (INTRODUCE, "every server knows the policy"), (last, "clients can choose it"):
+            if self._is_in_use:
+                on_step(f"reloading the nodes, so that {purpose}")
+            self._take_step(step, policy)
         return policy
 
     def make_default(self, name: str) -> Policy:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import re
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from objstore.cli.cluster.arguments import add_optional_directory, directory_or_default
@@ -22,6 +23,7 @@ from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.runtime.net.listen import format_address
+from objstore.runtime.process.expendable import result_of
 
 _DEFAULT = InitPlan()
 _DEV = {"nodes": 1, "replicas": 1, "part_power": 6, "proxy_workers": "1", "node_port": 0}
@@ -180,18 +182,22 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def state_guarantees(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:
     """Prints the usable capacity and the tolerated failures of a new cluster's erasure-coded policies."""
-    if not any(isinstance(policy.scheme, ErasureScheme) for policy in arguments.policy):
-        return
+    if any(isinstance(policy.scheme, ErasureScheme) for policy in arguments.policy):
+        # The drives are inspected by threads in another process, because `up` must have none when it forks.
+        for line in result_of(partial(_guarantee_lines, directory)):
+            terminal.say(line)
+
+
+def _guarantee_lines(directory: ClusterDirectory) -> list[str]:
     # These imports are deferred, because they load the whole agent protocol.
     from objstore.admin.policies import PolicyAdmin
     from objstore.cli.cluster.policy_view import listing_lines
 
-    for listing in PolicyAdmin(directory).listings():
-        if listing.policy.erasure is not None:
-            for line in listing_lines(listing, is_default=listing.policy.is_default):
-                terminal.say(line)
+    listings = [each for each in PolicyAdmin(directory).listings() if each.policy.erasure is not None]
+    lines = [line for each in listings for line in listing_lines(each, is_default=each.policy.is_default)]
     if len(directory.node_names()) > 1:
-        terminal.say("All nodes are on this machine, and their drives are directories in DIR.")
+        lines.append("All nodes are on this machine, and their drives are directories in DIR.")
+    return lines
 
 
 def _make_first_node(directory: ClusterDirectory, arguments: argparse.Namespace, terminal: Terminal) -> None:

@@ -6,12 +6,17 @@ import sys
 
 import pytest
 
+from objstore.cluster.agent.admission import Applicant
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.formation.founding import found_cluster
 from objstore.cluster.local import policy_settings
 from objstore.cluster.local.policy_state import new_policy
 from objstore.cluster.policies.definition import PolicyDefinition
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from objstore.cluster.rebalance.new_policy import create_policy
+from objstore.cluster.setup.drives import prepare_drives
+from objstore.cluster.setup.init import InitError, InitPlan, PolicyPlan
+from objstore.cluster.trust import certificate
 from objstore.config.cluster import load_cluster
 from objstore.consistency.sync_state import SyncStateStore, mark_stale
 from objstore.core.policy import ErasureScheme
@@ -54,6 +59,25 @@ def test_init_refuses_too_few_drives_and_creates_nothing(tmp_path):
 
 def test_a_scheme_that_stops_writes_with_a_node_gets_a_warning(tmp_path):
     assert "Warning: a write needs every drive" in init(tmp_path, "--nodes", 3, "--policy", "cold:2+1")[1]
+
+
+@pytest.mark.parametrize(("scheme", "databases"), [(ErasureScheme(3, 3), 6), (ErasureScheme(6, 2), None)], ids=str)
+def test_peers_form_a_cluster_with_a_policy_on_the_drives_of_all(tmp_path, scheme, databases):
+    directory, identity = ClusterDirectory(tmp_path / "c"), certificate.new()
+    directory.root.mkdir()
+    ports, drives = {"object": 6200, "container": 6201, "account": 6202}, {"d1": 100, "d2": 100}
+    peers = [Applicant(f"{n:016x}", "", "", f"127.0.0.{n}", 6199, f"{n:064x}", ports, drives) for n in (1, 2, 3)]
+    plan = InitPlan(part_power=4, policies=(PolicyPlan("cold", scheme.fragment_count, erasure=scheme),))
+    own = prepare_drives([tmp_path / "drives" / name for name in drives], Fs())
+    if databases is None:
+        with pytest.raises(InitError, match=r"needs 8 drives.*is erasure coding 3\+3"):
+            found_cluster(directory, plan, peers, identity, own, Fs())
+    else:
+        found_cluster(directory, plan, peers, identity, own, Fs())
+        assert [load(directory.etc / f"{name}.ring.gz").replica_count for name in ("object", "account")] == [
+            6,
+            databases,
+        ]
 
 
 def test_a_policy_is_added_once_and_can_become_the_default(root):
