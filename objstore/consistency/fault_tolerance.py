@@ -14,11 +14,12 @@ one failure fewer until it has been repaired.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from typing import NamedTuple
 
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 from objstore.core.policy import ErasureScheme
+from objstore.ring.lookup import primary_ids
 from objstore.ring.model import Device, Ring, Row
 
 _PARTITIONS_EXAMINED = 1 << 16
@@ -83,17 +84,20 @@ def slots_per_node(rows: Sequence[Row[int]], devices: Sequence[Device | None]) -
     return most
 
 
-def fewest_available(ring: Ring, unavailable: Collection[int]) -> int:
+def fewest_available(ring: Ring, unavailable: Collection[int], stale: Mapping[int, Set[int]] | None = None) -> int:
     """Returns the fewest drives that any partition has left without the drives that have these IDs.
 
+    stale: The IDs of further drives that do not count, by partition.
     The slot of a moving replica needs both its source and its destination (joint_quorum.py).
     """
-    gone = frozenset(unavailable)
+    gone, stale = frozenset(unavailable), stale or {}
     fewest = min(len(set(drives) - gone) for drives in _placements(ring.rows, range(len(ring.devices))))
-    for partition, move in ring.moves.items() if gone else ():
-        if move.source in gone:
-            drives = {row[partition] for row in ring.rows if partition < len(row)}
-            fewest = min(fewest, len(drives - gone - {move.destination}))
+    for partition in {*stale, *(each for each, move in ring.moves.items() if move.source in gone)}:
+        if 0 <= partition < ring.partition_count:
+            drives = set(primary_ids(ring.rows, partition)) - gone - stale.get(partition, frozenset())
+            if (move := ring.moves.get(partition)) is not None and move.source in gone:
+                drives.discard(move.destination)
+            fewest = min(fewest, len(drives))
     return fewest
 
 

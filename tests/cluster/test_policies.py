@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 
 import pytest
 
@@ -82,7 +83,11 @@ def test_a_policy_is_added_to_one_directory_while_clients_work(tmp_path):
             assert cluster.request("PUT", "/ec")[0] == 201
             assert cluster.request("HEAD", "/ec")[1]["x-storage-policy"] == "cold"
             with working([Client(cluster, "b", 10, "ec")]):
-                until(lambda: is_settled(cluster) and tolerance(cluster) == (2, 2, 1), "four database replicas", 200, 1)
+                seen = [tolerance(cluster)]
+                until(
+                    lambda: seen.append(tolerance(cluster)) or seen[-1] == (2, 2, 1), "four database replicas", 200, 1
+                )
+        assert seen[0] == (2, 1, 1) and min(map(min, seen)) >= 0
 
 
 @pytest.mark.long
@@ -135,3 +140,20 @@ def test_a_drive_changes_without_lowering_the_tolerance_or_rebuilding(tmp_path, 
         with cluster.killed("n2", "n3"):
             until(lambda: cluster.request("GET", "/c")[0] == 200, "the proxy has the last ring", 30)
             client.check_all()
+
+
+@pytest.mark.long
+def test_an_emptied_drive_counts_as_failed_until_the_reconstructor_has_filled_it(tmp_path):
+    cluster = Cluster(tmp_path, part_power=4, policies=("cold:2+2",))
+    hurry(cluster)
+    with cluster:
+        assert cluster.request("PUT", "/c")[0] == 201
+        Client(cluster, "a", 20)
+        until(lambda: objstore("status", tmp_path)[0] == 0 and (cluster.device_path("n1") / "votes").is_dir(), "health")
+        with cluster.killed("n1"):
+            shutil.rmtree(cluster.device_path("n1"))
+            cluster.device_path("n1").mkdir()
+        assert tolerance(cluster) == (1, 1, 0)
+        until(lambda: tolerance(cluster) == (2, 2, 1), "the drive is filled", 150, 1)
+        server = load(cluster.directory.etc / "object.ring.gz").primaries(0)[0].address
+        assert sum_of(samples(cluster, server), "objstore_erasure_spare_fragments", policy="cold") == 2

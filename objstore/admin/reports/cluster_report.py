@@ -17,6 +17,7 @@ from objstore.cluster.health.rules import (
     ClusterSnapshot,
     HealthProblem,
     MissingReplicas,
+    StaleReplicas,
     health_problems,
     overall_health,
 )
@@ -80,6 +81,7 @@ def merge_reports(
     reports = [here, *others.good.values()]
     copies = _missing_copies(directory, reports)
     repair = combined_report(ReconstructionReport.of(report.plain().get("reconstruction")) for report in reports)
+    stale = [each for report in reports for each in _stale(report)]
     if others.good:
         found = [finding for finding in found if finding.reason.what not in _RECOUNTED]
         recounted = [
@@ -111,7 +113,7 @@ def merge_reports(
         "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, reasons),
         "totals": _totals(nodes, len(unresponsive)),
-        **policy_status(directory, _without_data(directory, reports, others.problems), repair),
+        **policy_status(directory, _unavailable(directory, reports, others.problems), stale, repair),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
 
@@ -151,8 +153,8 @@ def validate_report(report: Fields) -> Fields:
             drive.number("free_bytes")
             drive.number("leaving")
         node.objects("daemons", _LIST_MAX)
-    for key in ("lost", "stale") if "stale" in report else ("lost",):
-        list(_lost(report, key))
+    list(_lost(report))
+    list(_stale(report))
     return report
 
 
@@ -186,11 +188,11 @@ def _missing_copies(directory: ClusterDirectory, reports: Sequence[Fields]) -> t
         return ()  # Problems with the rings are already among the reasons.
 
 
-def _without_data(
+def _unavailable(
     directory: ClusterDirectory, reports: Sequence[Fields], silent: Collection[str]
 ) -> set[tuple[tuple[str, int], str]] | None:
-    """Returns the drives that are unavailable, stale or on unresponsive nodes, or None if they are unknown."""
-    found = {each for report in reports for key in ("lost", "stale") if key in report for each in _lost(report, key)}
+    """Returns the drives that are unavailable or on unresponsive nodes, or None if they are unknown."""
+    found = {each for report in reports for each in _lost(report)}
     try:
         members = read_members(directory.etc) if silent else None
     except (DomainError, OSError):
@@ -198,8 +200,17 @@ def _without_data(
     return found if members is None else found | lost_places(members, dict.fromkeys(silent, ("",)))
 
 
-def _lost(report: Fields, key: str = "lost") -> Iterator[tuple[tuple[str, int], str]]:
-    for each in report.objects(key, _LIST_MAX):
+def _stale(report: Fields) -> Iterator[StaleReplicas]:
+    """Yields nothing for a report of an earlier release. Raises BadFields."""
+    for each in report.objects("stale", _LIST_MAX) if "stale" in report else ():
+        partitions = each.plain().get("partitions")
+        if not isinstance(partitions, list) or any(type(partition) is not int for partition in partitions):
+            raise BadFields("stale: partitions: expected a list of numbers")
+        yield StaleReplicas(each.text("ring"), each.number("device_id"), tuple(partitions))
+
+
+def _lost(report: Fields) -> Iterator[tuple[tuple[str, int], str]]:
+    for each in report.objects("lost", _LIST_MAX):
         yield (each.text("ip"), each.number("port")), each.text("drive")
 
 

@@ -32,7 +32,7 @@ report."""
 def node_report(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns a report with the keys `reasons`, `nodes`, `reconstruction`, `lost` and `stale`.
 
-    The last two list the drives that are unavailable, and those that are not in sync.
+    The last two list the drives that are unavailable, and the replicas that are not in sync.
 
     Raises control.NotRunning.
     """
@@ -97,10 +97,8 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
             }
             for name in states
         ],
-        **{
-            key: [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(places)]
-            for key, places in (("lost", status.facts.lost), ("stale", status.facts.stale))
-        },
+        "lost": [{"ip": ip, "port": port, "drive": drive} for (ip, port), drive in sorted(status.facts.lost)],
+        "stale": [{**each._asdict(), "partitions": list(each.partitions)} for each in status.facts.stale],
         "reconstruction": status.facts.reconstruction.to_json(),
     }
 

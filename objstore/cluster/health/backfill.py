@@ -18,7 +18,7 @@ from objstore.cluster.state.ring_manifest import RING_SUFFIX
 from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import DeviceUnavailable
 from objstore.ring.lookup import partitions_of
-from objstore.ring.model import Ring
+from objstore.ring.model import Device, Ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk import failed_drives
@@ -45,8 +45,16 @@ class BackfillCounter:
         rings: The rings, by swift_dir and then by name.
         only: The one drive to read, or "" for all drives that are in service.
         """
-        failed = failed_drives.read(self._cache)
         found: Counter[str] = Counter()
+        for _, device, partitions in self.stale_sets(servers, rings, only):
+            found[device.device] += len(partitions)
+        return found
+
+    def stale_sets(
+        self, servers: Iterable[ServerFile], rings: Mapping[Path, Mapping[str, Ring]], only: str = ""
+    ) -> Iterator[tuple[str, Device, frozenset[str]]]:
+        """Yields the name of a ring, a drive and its stale partitions there. The arguments are those of by_drive()."""
+        failed = failed_drives.read(self._cache)
         for server in servers:
             kind = server.role.partition("-")[0]
             for name, ring in rings[server.swift_dir].items():
@@ -61,8 +69,7 @@ class BackfillCounter:
                     sync_state = store.ballot(device.device)
                     if sync_state is not None:
                         assigned = self._assigned_to((server.swift_dir, name, device.id), ring)
-                        found[device.device] += len(assigned - sync_state.under(ring.partition_count))
-        return found
+                        yield name, device, assigned - sync_state.under(ring.partition_count)
 
     def _store_of(self, drives: Path, datadir: str) -> SyncStateStore:
         if (drives, datadir) not in self._stores:

@@ -15,6 +15,7 @@ import enum
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from objstore.consistency.quorum import required_replicas
 from objstore.core.policy import ErasureScheme
@@ -96,6 +97,14 @@ class DaemonSnapshot:
     handoffs: int = 0
 
 
+class StaleReplicas(NamedTuple):
+    """Partitions for which a drive is not in sync in one ring. Of many, only the last to be backfilled are listed."""
+
+    ring: str
+    device_id: int
+    partitions: tuple[int, ...]
+
+
 @dataclass(frozen=True, slots=True)
 class DriveSnapshot:
     """The state of a drive.
@@ -123,6 +132,7 @@ class DriveSnapshot:
     is_drained: bool = False
     stale_partitions: int = 0
     file_system: int | None = None
+    stale: tuple[StaleReplicas, ...] = ()
 
     @property
     def used_share(self) -> float:
@@ -190,7 +200,6 @@ class ClusterSnapshot:
     wrong_servers: A (node, message) pair for each address in the rings at which another server responds. The node is ""
     for an address on another machine.
     writable: Like `copies`, but full drives count as unavailable too.
-    stale: Like `lost`, the drives on this machine that are available but still have partitions to backfill.
     reconstruction: The combined report of the nodes that are running on this machine.
     """
 
@@ -206,8 +215,11 @@ class ClusterSnapshot:
     wrong_servers: tuple[tuple[str, str], ...] = ()
     writable: tuple[MissingReplicas, ...] = ()
     others: OtherNodes = field(default_factory=OtherNodes)
-    stale: frozenset[tuple[Address, str]] = frozenset()
     reconstruction: ReconstructionReport = field(default_factory=ReconstructionReport)
+
+    @property
+    def stale(self) -> list[StaleReplicas]:
+        return [each for disk in self.disks for each in disk.stale]
 
 
 def overall_health(found: Iterable[HealthProblem]) -> ClusterHealth:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
+from heapq import nlargest
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,7 @@ from objstore.cluster.health.rules import (
     OtherNodes,
     ProcessSnapshot,
     ReplicationSnapshot,
+    StaleReplicas,
     copies_missing,
 )
 from objstore.cluster.local.consistency_settings import strong_rings
@@ -51,6 +53,8 @@ PROBE_S = 0.8
 """Deadline for the identity checks of all servers that are not running on this machine."""
 DRIVE_SHARE = 0.8
 """The share of the deadline that a drive may take. The remainder gives its node's thread time to report it."""
+STALE_LISTED = 64
+"""The number of stale partitions that a report lists for each drive and ring."""
 _KINDS = ("account", "container", "object")
 
 Rings = Mapping[Path, Mapping[str, Ring]]
@@ -128,7 +132,6 @@ def gather(
         tuple((node_at.get(address, ""), text) for address, text in wrong.items()),
         tuple(available_replica_counts(own_rings, lost | full, strong, policies)) if full else (),
         elsewhere,
-        _places_of(servers, (disk for disk in disks if disk.stale_partitions)),
         combined_report(each.reconstruction for node, each in found.items() if node in running),
     )
 
@@ -227,9 +230,13 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
             return DriveSnapshot(node, path.name, f"refused: {problem}")
         if not fact.problem and (problem := stranded_problem(path, files[0].swift_dir)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
-        return replace(
-            fact, stale_partitions=BackfillCounter(cache, SystemClock()).by_drive(files, rings, path.name)[path.name]
+        sets = list(BackfillCounter(cache, SystemClock()).stale_sets(files, rings, path.name))
+        stale = (
+            StaleReplicas(ring, device.id, tuple(nlargest(STALE_LISTED, map(int, own))))
+            for ring, device, own in sets
+            if own
         )
+        return replace(fact, stale_partitions=sum(len(own) for *_, own in sets), stale=tuple(stale))
 
     for root, mount_check in sorted({(server.devices, server.settings.mount_check) for server in files}):
         calls = {str(root / name): partial(look, root / name, mount_check) for name in weights if name not in failed}

@@ -1,7 +1,7 @@
 """The part of `objstore status` that states how many more failures each policy tolerates, and the repair's progress.
 
-Two sources give the figure, and the lower one counts. The rings and the unavailable drives show what a fully written
-object has left. The reconstructors report objects that lack fragments on drives which are available.
+Two sources give the figure, and the lower one counts. The rings, the unavailable drives and the stale replicas show
+what a fully written object has left. The reconstructors report objects that lack fragments on available drives.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from objstore.cluster.directory import ClusterDirectory
-from objstore.cluster.health.rules import ClusterHealth, HealthProblem
+from objstore.cluster.health.rules import ClusterHealth, HealthProblem, StaleReplicas
 from objstore.cluster.local.consistency_settings import strong_rings
 from objstore.cluster.policies.guarantees import failures_text, scheme_text
 from objstore.config.cluster import load_cluster
@@ -48,19 +48,22 @@ def configured_policies(directory: ClusterDirectory) -> Policies | None:
 
 
 def policy_status(
-    directory: ClusterDirectory, lost: Collection[tuple[Address, str]] | None, report: ReconstructionReport
+    directory: ClusterDirectory,
+    lost: Collection[tuple[Address, str]] | None,
+    stale: Collection[StaleReplicas],
+    report: ReconstructionReport,
 ) -> dict[str, Any]:
     """Returns the fields `policies` and `reconstruction` of a status report. It raises nothing.
 
-    lost: The drives that are unavailable or not in sync, as in ClusterSnapshot.lost. If the state of other machines is
-    unknown, this is None and no policy is listed.
+    lost: The drives that are unavailable, as in ClusterSnapshot.lost. If the state of other machines is unknown,
+    this is None and no policy is listed.
     """
     policies, rows = configured_policies(directory), []
     if policies is not None and lost is not None:
         try:
             names = [*_DATABASES, *(policy.ring_name for policy in policies)]
             rings = {name: load(directory.etc / f"{name}.ring.gz") for name in names}
-            rows = policy_rows(policies, rings, lost, strong_rings(directory), report)
+            rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
         except RingFileError:
             pass  # The comparison of the rings reports it.
     return {"policies": rows, "reconstruction": {"done": report.done, "total": report.total}}
@@ -72,6 +75,7 @@ def policy_rows(
     lost: Collection[tuple[Address, str]],
     strong: Collection[str],
     report: ReconstructionReport,
+    stale: Collection[StaleReplicas] = (),
 ) -> list[dict[str, Any]]:
     """Returns the further failures that each policy tolerates, as JSON values. This function does no I/O.
 
@@ -80,7 +84,8 @@ def policy_rows(
 
     def tolerance(name: str, policy: Policy | None = None) -> _RingTolerance:
         ring, is_strong = rings[name], name in strong
-        slots, left = fewest_available(ring, ()), fewest_available(ring, unavailable_ids(ring, lost))
+        slots = fewest_available(ring, ())
+        left = fewest_available(ring, unavailable_ids(ring, lost), _by_partition(stale, name))
         if policy is None:
             drives = database_tolerance(slots, has_erasure_coding=policies.has_erasure_coding, is_strong=is_strong)
         else:
@@ -107,6 +112,14 @@ def policy_rows(
             }
         )
     return rows
+
+
+def _by_partition(stale: Collection[StaleReplicas], ring: str) -> dict[int, set[int]]:
+    found: dict[int, set[int]] = {}
+    for each in stale:
+        for partition in each.partitions if each.ring == ring else ():
+            found.setdefault(partition, set()).add(each.device_id)
+    return found
 
 
 def unavailable_ids(ring: Ring, lost: Collection[tuple[Address, str]]) -> set[int]:

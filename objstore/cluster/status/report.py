@@ -131,11 +131,11 @@ def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dic
     status = cluster_status(directory, supervisor)
     engines = engine_rows(directory, supervisor)
     facts = status.facts
-    lost = None if facts.others.lost is None else facts.lost | facts.stale | facts.others.lost
+    lost = None if facts.others.lost is None else facts.lost | facts.others.lost
     return {
         **status.to_json(),
         "engines": engines,
-        **policy_status(directory, lost, facts.reconstruction),
+        **policy_status(directory, lost, facts.stale, facts.reconstruction),
         "consistency": consistency(directory, status.reasons),
     }
 

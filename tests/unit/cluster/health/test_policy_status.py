@@ -3,7 +3,7 @@
 import pytest
 
 from objstore.cluster.health.diagnosis import request_impact
-from objstore.cluster.health.rules import ClusterSnapshot, health_problems, overall_health
+from objstore.cluster.health.rules import ClusterSnapshot, StaleReplicas, health_problems, overall_health
 from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.policies import fragment_problems, policy_lines, policy_rows
 from objstore.core.policy import ErasureScheme, Policies, Policy
@@ -52,6 +52,13 @@ def test_the_health_follows_the_quorums_of_the_scheme(failed, health, impact):
     assert f"object-1 ring: 32 partitions with {6 - failed} of 6 fragments available" in [
         each.text for each in problems
     ]
+
+
+@pytest.mark.parametrize(("partitions", "expected"), [(range(6), (1, 1, 0)), ((0, 0, 1, 2, 3, 4), (0, 0, -1))])
+def test_stale_replicas_add_up_only_within_a_partition(partitions, expected):
+    stale = [StaleReplicas("object-1", device, (partition,)) for device, partition in enumerate(partitions)]
+    rows = policy_rows(POLICIES, RINGS, (), RINGS.keys(), NO_REPORT, stale)
+    assert [tuple(row["drive_failures"].values()) for row in rows] == [(2, 1, 1), expected]
 
 
 def test_the_reports_of_the_nodes_are_combined():
