@@ -15,6 +15,7 @@
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
+    python -m tests.sim --scheme 2+2 --mix reads       the objects are erasure-coded (fragments.py, campaign.py)
 
 The code under test is objstore itself: the proxy application, the HTTP client and server with their framing, the three
 storage servers with their engine and brokers, SQLite, rings from the real builder, and every daemon with its runner.

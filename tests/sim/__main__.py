@@ -28,11 +28,14 @@ from tests.sim import host
 
 host.install()
 
-from tests.sim.mutations import MUTATIONS  # noqa: E402  (objstore may be imported only now)
-from tests.sim.run import JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
+from objstore.core.policy import ErasureScheme  # noqa: E402  (objstore may be imported only now)
+from objstore.erasure.library import driver_of  # noqa: E402
+from tests.sim.mutations import MUTATIONS  # noqa: E402
+from tests.sim.run import ERASURE_MIXES, JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
 from tests.sim.stores import STORES  # noqa: E402
 from tests.sim.tally import Tally  # noqa: E402
-from tests.sim.troubles import TROUBLES, troubles_of  # noqa: E402
+from tests.sim.troubles import ERASURE_TROUBLES, TROUBLES, troubles_of  # noqa: E402
+from tests.sim.world import SEGMENT_BYTES  # noqa: E402
 
 _SECONDS_PER_SEED = 40
 """The CPU time after which a run is stopped and its current position is reported."""
@@ -44,6 +47,10 @@ perf_counter = time.perf_counter
 
 def main(argv: list[str] | None = None) -> int:
     arguments = _parser().parse_args(argv)
+    if arguments.scheme and arguments.mix not in ERASURE_MIXES:
+        _parser().error(f"--scheme works with the mixes {', '.join(ERASURE_MIXES)}")
+    if arguments.scheme:
+        driver_of(arguments.scheme)  # Every run then starts with the library in memory.
     seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
@@ -77,7 +84,9 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
     After an interrupt, the runs that have finished are still counted.
     """
     tally = Tally()
-    choices = [arguments.faults] if arguments.faults else ["none", *(TROUBLES if arguments.mix != "moves" else ())]
+    choices = (
+        [arguments.faults] if arguments.faults else ["none", *(_known(arguments) if arguments.mix != "moves" else ())]
+    )
     failed = 0
     with suppress(KeyboardInterrupt):
         for (seed, faults), outcome in _outcomes([(seed, each) for seed in seeds for each in choices], arguments):
@@ -98,10 +107,21 @@ def _judge_reads(seeds: Sequence[int], arguments: argparse.Namespace) -> int:
     return 1 if tally.has_violations else 0
 
 
+def _known(arguments: argparse.Namespace) -> Sequence[str]:
+    return [*(ERASURE_TROUBLES if arguments.scheme else TROUBLES)]
+
+
+def _scheme(text: str) -> ErasureScheme:
+    data, _, parity = text.partition("+")
+    return ErasureScheme(int(data), int(parity), segment_size=SEGMENT_BYTES)
+
+
 def _faults(text: str) -> str:
-    unknown = set(troubles_of(text)) - TROUBLES.keys()
+    unknown = set(troubles_of(text)) - ERASURE_TROUBLES.keys()
     if unknown:
-        raise argparse.ArgumentTypeError(f"unknown: {', '.join(sorted(unknown))}; there are {', '.join(TROUBLES)}")
+        raise argparse.ArgumentTypeError(
+            f"unknown: {', '.join(sorted(unknown))}; there are {', '.join(ERASURE_TROUBLES)}"
+        )
     return text
 
 
@@ -128,10 +148,11 @@ def _parser() -> argparse.ArgumentParser:
         type=_faults,
         metavar="NAMES",
         help=f"of reads and locks: none, all, a list such as killed,clocks, or how many, which then differ by seed; "
-        f"there are {', '.join(TROUBLES)} "
+        f"there are {', '.join(ERASURE_TROUBLES)} "
         "(default: none, then each alone)",
     )
     parser.add_argument("--engine", choices=STORES, default="files", help="the storage engine of every policy")
+    parser.add_argument("--scheme", type=_scheme, metavar="K+M", help="store the objects with this erasure coding")
     parser.add_argument("--mutation", choices=sorted(MUTATIONS), help="break something on purpose")
     parser.add_argument("--keep", action="store_true", help="leave the nodes' files where they are")
     parser.add_argument("--memory", type=Path, default=_memory(), metavar="DIR", help="where the nodes' files are")
@@ -181,9 +202,15 @@ def _start(run: _Run, arguments: argparse.Namespace) -> tuple[int, int]:
         if arguments.mutation:
             MUTATIONS[arguments.mutation]()
         seed, faults = run
-        troubles = troubles_of(faults, seed)
+        troubles = troubles_of(faults, seed, _known(arguments))
         outcome = run_seed(
-            seed, arguments.memory, keeps=arguments.keep, mix=arguments.mix, engine=arguments.engine, troubles=troubles
+            seed,
+            arguments.memory,
+            keeps=arguments.keep,
+            mix=arguments.mix,
+            engine=arguments.engine,
+            troubles=troubles,
+            scheme=arguments.scheme,
         )
         with open(sending, "wb") as file:
             file.write(json.dumps(asdict(outcome)).encode("utf-8", "backslashreplace"))
@@ -216,6 +243,7 @@ def _digest(trace: list[str]) -> str:
 def _tell(seed: int, outcome: dict, arguments: argparse.Namespace) -> None:
     trace = outcome["trace"] if arguments.trace else outcome["trace"][-_TAIL:]
     options = f"--mix {arguments.mix} --engine {arguments.engine}"
+    options += f" --scheme {arguments.scheme}" if arguments.scheme else ""
     print(f"--- seed {seed} failed; all of it: python -m tests.sim {options} --seed {seed} --trace")
     print("\n".join(trace))
     for problem in outcome["problems"]:

@@ -19,6 +19,7 @@ from objstore.storage.resolve import hash_parts, resolve
 from tests.sim.clients import ACCOUNT, OBJECTS, Clients
 from tests.sim.conversation import Answer
 from tests.sim.disk import SimFs
+from tests.sim.fragments import fragment_problems
 from tests.sim.history import Fate, History, Write
 from tests.sim.host import EPOCH_S, HOST
 from tests.sim.nodes import Node
@@ -93,6 +94,9 @@ class Checks:
     # Replicas on disk
 
     def _copies(self) -> Iterator[str]:
+        if self._world.scheme is not None:
+            yield from fragment_problems(self._world, {path: each.body for path, each in self._there.items()})
+            return
         held: set[str] = set()
         for index in range(self._world.policy_count):
             for path in self._copies_of(index):

@@ -170,9 +170,10 @@ class Site(Protocol):
 
 
 class Conversation:
-    """Several concurrent clients that work on names which nothing else writes."""
+    """Several concurrent clients that work on names which nothing else writes. padding: Bytes to add to every body."""
 
-    def __init__(self, site: Site, seed: int, script: Script = script) -> None:
+    def __init__(self, site: Site, seed: int, script: Script = script, padding: int = 0) -> None:
+        self._padding = padding
         self._site = site
         self._seed = seed
         self._script = script
@@ -202,6 +203,14 @@ class Conversation:
             for each in requests:
                 self._ask(self._swap(each) if each.is_swap else each)
 
+    def read_again(self) -> dict[str, Operation]:
+        """Reads every object that a client has named, and lists its container. Returns the reads by path."""
+        paths = sorted({each.path for each in self.operations if "/" in each.path})
+        found = {path: self._ask(Request(Verb.GET, path, 0)) for path in paths}
+        for container in sorted({path.partition("/")[0] for path in paths}):
+            self._ask(Request(Verb.GET, container, 1, is_listing=True))
+        return found
+
     def _swap(self, request: Request) -> Request:
         """Waits for a moment at which other clients do the same, and returns a compare-and-swap of the current
         version."""
@@ -210,7 +219,8 @@ class Conversation:
         return replace(request, condition=Condition(frozenset({seen.content})) if seen else _CREATES)
 
     def _ask(self, request: Request) -> Operation:
-        body = (f"{request.tag} " * request.size)[: request.size].encode()
+        size = request.size and request.size + self._padding
+        body = (f"{request.tag} " * size)[:size].encode()
         begun = Operation(
             next(self._numbers),
             self._site.name(request.proxy),

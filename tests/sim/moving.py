@@ -181,10 +181,10 @@ class Change:
         return HOST.trace("the loss is over")
 
     def _remove(self, node: Node, disks: Sequence[str]) -> bool:
-        """Acts like `objstore drive remove --lost`. Returns False if fewer than three nodes would be left."""
+        """Acts like `objstore drive remove --lost`. Returns False if too few nodes would be left."""
         devices = list(self._world.builders["object"].live_devices())
         lost = {device.id for device in devices if device.ip == node.ip and device.device in disks}
-        if len({device.ip for device in devices if device.weight and device.id not in lost}) < 3:
+        if len({device.ip for device in devices if device.weight and device.id not in lost}) < self._world.width:
             return False
         HOST.trace(f"devices {sorted(lost)} are removed")
         for kind, builder in self._world.builders.items():

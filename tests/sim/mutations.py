@@ -49,7 +49,7 @@ from objstore.storage.packed.compaction import Compaction
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import lifecycle
+from tests.sim import fragment_mutations, lifecycle
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -287,6 +287,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "events stored later": _events_stored_later,
     "intents ignored": _intents_ignored,
     **lifecycle.MUTATIONS,
+    **fragment_mutations.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

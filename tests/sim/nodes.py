@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -40,6 +41,8 @@ _DAEMON_SETTINGS = {
     "container-replicator": {"rsync_module": ""},
     "object-auditor": {"files_per_second": "0"},
     "object-updater": {},
+    # The window is so short that the reconstructor races with the proxies.
+    "object-reconstructor": {"http_timeout": "20", "commit_window": "1"},
 }
 DAEMONS = (
     "object-auditor",
@@ -57,7 +60,8 @@ REPLICATORS = ("account-replicator", "container-replicator", "object-replicator"
 _TRANSPORT = ("rsync", "rsyncd")
 """The additional processes that rsync.py uses."""
 RECONCILER = "container-reconciler"
-_PASSES = {name: installed().load(DAEMON_GROUP, name) for name in (*DAEMONS, RECONCILER)}
+RECONSTRUCTOR = "object-reconstructor"
+_PASSES = {name: installed().load(DAEMON_GROUP, name) for name in (*DAEMONS, RECONCILER, RECONSTRUCTOR)}
 """The daemons are loaded at import time, so that every run starts with the same modules in memory."""
 PROXY_SETTINGS = {"account_autocreate": "yes", "allow_account_management": "yes", "sorting_method": "shuffle"}
 
@@ -75,6 +79,7 @@ class Node:
         self.skew_s = 0.0
         self.error_rate = 0.0
         self.is_full = False
+        self.has_fragments = False
         self.boots = 1
         self.travels_in_band = SmallTransferLimits()
         self.daemon_settings = dict(_DAEMON_SETTINGS)
@@ -217,7 +222,15 @@ class Node:
     # Daemons
 
     def run_pass(self, name: str) -> dict[str, int]:
-        """Runs one full pass of a daemon and returns its counts, or {} if the node is down or a pass is running."""
+        """Runs one full pass of a daemon and returns its counts, or {} if the node is down or a pass is running.
+
+        With erasure coding, a pass of the reconstructor precedes each one of the object replicator.
+        """
+        if name == "object-replicator" and self.has_fragments:
+            return dict(Counter(self._run_alone(RECONSTRUCTOR)) + Counter(self._run_alone(name)))
+        return self._run_alone(name)
+
+    def _run_alone(self, name: str) -> dict[str, int]:
         if not self.is_up or name in self._running:
             return {}
         self._running.add(name)

@@ -19,8 +19,10 @@ from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import CLIENTS, Answer, Conversation, Script
 from tests.sim.history import History
 from tests.sim.host import HOST
-from tests.sim.told import Operation
 from tests.sim.world import World
+
+_STREAMED_BYTES = 66_000
+"""A proxy streams a body of this size, and prepares and commits its fragments in another way than a small one's."""
 
 
 class Simulated:
@@ -38,6 +40,8 @@ class Simulated:
         self, proxy: int, method: str, path: str, headers: Mapping[str, str], body: bytes, *, is_listing: bool
     ) -> Answer | None:
         target = f"{ACCOUNT}/{path}{'?' * is_listing}"
+        if method == "PUT" and "/" in path:
+            self._world.on_put(self._world.proxies[proxy])
         return self._clients.ask(self._world.proxies[proxy], method, target, headers, body)
 
     def moment(self) -> float:
@@ -48,15 +52,16 @@ class Simulated:
         eventlet.sleep(seconds)
 
 
-def converse(world: World, seed: int, script: Script) -> list[Operation]:
-    """Runs the clients and returns their history."""
+def converse(world: World, seed: int, script: Script) -> Conversation:
+    """Runs the clients, and returns the conversation that has their history."""
     for proxy in world.proxies:
         # Each proxy is on its own node, so they must not learn of each other's changes through shared memory.
         generations._shared = None
+        proxy.wrap = copy_factory({"swift_dir": str(proxy.swift_dir)})
         proxy.start()
-        proxy.app = copy_factory({"swift_dir": str(proxy.swift_dir)})(proxy.app)
-    conversation = Conversation(Simulated(world), seed, script)
+    is_streamed = world.scheme is not None and seed % 3 == 0
+    conversation = Conversation(Simulated(world), seed, script, _STREAMED_BYTES if is_streamed else 0)
     conversation.make_containers()
     for each in [eventlet.spawn(conversation.talk, client) for client in range(CLIENTS)]:
         each.wait()
-    return conversation.operations
+    return conversation

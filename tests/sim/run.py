@@ -10,18 +10,21 @@ import tempfile
 import traceback
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import eventlet
 
+from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
 from tests.sim import moving, rsync
 from tests.sim.checks import Checks
-from tests.sim.clients import Clients
-from tests.sim.conversation import Script, churn, race, script
+from tests.sim.clients import ACCOUNT, Clients
+from tests.sim.conversation import Conversation, Script, churn, race, script
 from tests.sim.disk import SimFs
 from tests.sim.events import EventScenario
 from tests.sim.faults import Faults
+from tests.sim.fragments import fragment_problems
 from tests.sim.history import History
 from tests.sim.host import HOST, Ended, Stuck, where_everybody_waits
 from tests.sim.judge import violations
@@ -32,7 +35,6 @@ from tests.sim.minds import Minds
 from tests.sim.nodes import DAEMONS, RECONCILER, REPLICATORS, SERVER_SETTINGS
 from tests.sim.reads import converse
 from tests.sim.reaped import Reaped
-from tests.sim.told import Operation
 from tests.sim.troubles import Troubles
 from tests.sim.world import World
 from tests.support.durability import Shadow
@@ -42,6 +44,8 @@ ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script}
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", *JUDGED)
+ERASURE_MIXES = ("plain", "accounts", "locks", *JUDGED)
+"""The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
 _OVERLOAD = 10.0
@@ -88,6 +92,7 @@ def run_seed(
     requests: int = 14,
     faults: int = 9,
     troubles: Sequence[str] = (),
+    scheme: ErasureScheme | None = None,
 ) -> Outcome:
     """Runs one seed.
 
@@ -96,6 +101,7 @@ def run_seed(
     mix: One of MIXES.
     engine: A key of STORES.
     troubles: The faults of the mix `reads`, which ignores `clients`, `requests` and `faults`.
+    scheme: The erasure coding of the objects, in one of ERASURE_MIXES.
     """
     HOST.begin(seed)
     outcome = Outcome(seed)
@@ -106,19 +112,20 @@ def run_seed(
     root = Path(tempfile.mkdtemp(dir=memory, prefix=f"sim-{seed}-"))
     place = str(root)
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
+    world_with = partial(World, root, engine=engine, scheme=scheme)
     try:
         if mix in JUDGED:
-            _converse(World(root, skews_s=(0.0,), engine=engine), outcome, troubles, JUDGED[mix])
+            _converse(world_with(skews_s=(0.0,)), outcome, troubles, JUDGED[mix])
         elif mix == "locks":
-            _lock(World(root, skews_s=(0.0,), engine=engine), outcome, troubles)
+            _lock(world_with(skews_s=(0.0,)), outcome, troubles)
         elif mix == "events":
-            scenario = EventScenario(World(root, skews_s=(0.0,), engine=engine))
+            scenario = EventScenario(world_with(skews_s=(0.0,)))
             outcome.problems += scenario.play(clients, requests, faults)
             outcome.writes = scenario.acknowledged_count
         elif mix == "lifecycle":
-            outcome.problems += LifecycleScenario(World(root, engine=engine)).run(seed)
+            outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:
-            _play(World(root, 2 if mix == "policies" else 1, engine=engine), outcome, mix, clients, requests, faults)
+            _play(world_with(2 if mix == "policies" else 1), outcome, mix, clients, requests, faults)
         if engine == "memory":
             outcome.problems += [f"an object file exists: {path}" for path in root.glob("*/devices/*/objects*/*/*")]
     except Stuck as error:
@@ -133,7 +140,10 @@ def run_seed(
 
 def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests: int, fault_count: int) -> None:
     history = History()
-    world.start()
+    if world.scheme is not None and outcome.seed % 2:
+        _start_strong(world, has_moves=True)
+    else:
+        world.start()
     clients = Clients(world, history)
     clients.prepare()
     faults = Faults(world, clients.put)
@@ -175,8 +185,11 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
         HOST.trace(f"history {write}")
 
 
-def _start_strong(world: World, *, has_moves: bool) -> None:
+def _report_rarely() -> None:
     SERVER_SETTINGS["container"]["report_interval"] = "30"  # No check reads the account's totals.
+
+
+def _start_strong(world: World, *, has_moves: bool) -> None:
     if not has_moves:
         backfill.RING_KNOWN_S = 0.0  # The rings do not change, so backfill need not wait for them to propagate.
     for builder in world.builders.values():
@@ -188,6 +201,7 @@ def _start_strong(world: World, *, has_moves: bool) -> None:
 
 
 def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+    _report_rarely()
     _start_strong(world, has_moves="moved" in names)
     clients, troubles = LockingClients(world, outcome.seed), Troubles(world, outcome.seed)
     clients.prepare()
@@ -204,14 +218,20 @@ def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
 
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
+    _report_rarely()
     _start_strong(world, has_moves="moved" in names or script is moving.script)
     if script is moving.script:
-        operations = _converse_during_change(world, outcome, names)
+        conversation = _converse_during_change(world, outcome, names)
     else:
         troubles = Troubles(world, outcome.seed)
         troubles.begin(names)
-        operations = converse(world, outcome.seed, script)
+        conversation = converse(world, outcome.seed, script)
         troubles.end()
+    if world.scheme is not None:
+        problems = _heal_fragments(world, outcome, conversation)
+        outcome.problems += problems
+        outcome.kinds += ["fragments that have not healed"] * len(problems)
+    operations = conversation.operations
     for operation in operations:
         HOST.trace(f"told {operation}")
     found = violations(operations)
@@ -220,18 +240,40 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
     outcome.unanswered = sum(not each.is_known for each in operations)
 
 
-def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str]) -> list[Operation]:
+def _converse_during_change(world: World, outcome: Outcome, names: Sequence[str]) -> Conversation:
     change = eventlet.spawn(moving.Change(world, outcome.seed, names).run)
-    operations = converse(world, outcome.seed, moving.script)
+    conversation = converse(world, outcome.seed, moving.script)
     is_complete = change.wait()
     if not names:
-        failed = moving.failed_requests(operations)
+        failed = moving.failed_requests(conversation.operations)
         outcome.problems += failed
         outcome.kinds += ["a request that failed"] * len(failed)
         if not is_complete:
             outcome.problems.append("the change has not completed")
             outcome.kinds.append("a change that has not completed")
-    return operations
+    return conversation
+
+
+def _heal_fragments(world: World, outcome: Outcome, conversation: Conversation) -> list[str]:
+    """Ends the faults, runs the daemons, and returns what is still wrong. Its reads become part of the history.
+
+    The daemons must heal the fragments before any read does.
+    """
+    eventlet.sleep(_PAUSE_S)
+    HOST.trace("heal")
+    world.heal()
+    problems = ["no round has run"]
+    while problems and outcome.rounds < ROUNDS_AT_MOST:
+        eventlet.sleep(_PAUSE_S)
+        _round(world, outcome.rounds, [name for name in DAEMONS if name.startswith("object") or name in REPLICATORS])
+        outcome.rounds += 1
+        problems = list(fragment_problems(world, {}))
+    reads = conversation.read_again()
+    problems += [f"a read failed after the faults: {each}" for each in reads.values() if each.status not in (200, 404)]
+    clients = Clients(world, History())
+    answers = {path: clients.ask(world.proxies[0], "GET", f"{ACCOUNT}/{path}", {}) for path in reads}
+    bodies = {f"{ACCOUNT}/{path}": each.body for path, each in answers.items() if each and each.status == 200}
+    return problems or list(fragment_problems(world, bodies))
 
 
 def is_memory(directory: Path) -> bool:
@@ -239,9 +281,9 @@ def is_memory(directory: Path) -> bool:
     return directory == MEMORY and has_attributes(directory)
 
 
-def _round(world: World, number: int) -> None:
+def _round(world: World, number: int, names: Sequence[str] = DAEMONS) -> None:
     """Runs each daemon once on every node. Auditors read everything, so they run only in rounds 0, 3 and 6."""
-    for name in (*DAEMONS, RECONCILER) if world.policy_count > 1 else DAEMONS:
+    for name in (*names, RECONCILER) if world.policy_count > 1 else names:
         if name.endswith("auditor") and number % 3:
             continue
         for node in world.nodes:

@@ -26,7 +26,7 @@ from objstore.storage.packed import compaction, index, log, recovery, tail
 from objstore.storage.packed.index import Index
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of
-from objstore.storage.resolve import DATA, data_name
+from objstore.storage.resolve import DATA
 from tests.sim.disk import SimFs, with_effect
 from tests.sim.host import HOST, current_process
 from tests.support.durability import ByChance, Content
@@ -51,7 +51,7 @@ class FileStore:
 
     def lose(self, drive: Path, timestamp: Timestamp) -> None:
         """Durably removes the data of one upload, and the suffix hashes that included it."""
-        for path in (drive / "objects").glob(f"*/*/*/{data_name(timestamp)}"):
+        for path in (drive / "objects").glob(f"*/*/*/{timestamp.internal}*{DATA}"):
             path.unlink()
             (path.parents[2] / "hashes.pkl").unlink(missing_ok=True)
             for directory in (path.parent, path.parents[2]):
@@ -137,8 +137,8 @@ class PackedStore(FileStore):
         super().lose(drive, timestamp)
         with _log_of(drive, 0).begin() as transaction:
             for key, row in transaction.view.partition_rows(0, 0).items():
-                if data_name(timestamp) in names_of(row):
-                    transaction.keep(key, [name for name in names_of(row) if name != data_name(timestamp)])
+                if (kept := [name for name in names_of(row) if not _is_data_of(name, timestamp)]) != [*names_of(row)]:
+                    transaction.keep(key, kept)
 
     def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
         view = _log_of(drive, 0).view()
@@ -152,6 +152,11 @@ class PackedStore(FileStore):
             os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 0x40]), offset)
             SimFs.shadow.file_synced(file.fileno())
         return key.hex(), entry.name
+
+
+def _is_data_of(name: str, timestamp: Timestamp) -> bool:
+    """Returns whether a file or record holds the body of an upload, or a fragment of it."""
+    return name.startswith(timestamp.internal) and name.endswith(DATA)
 
 
 def _log_of(drive: Path, policy_index: int) -> Log:
@@ -180,7 +185,8 @@ class MemoryStore:
     def lose(self, drive: Path, timestamp: Timestamp) -> None:
         for replica in list(self.replicas(drive, 0)):
             contents = memory_drive(str(drive)).contents(0, replica.partition)
-            if contents.objects[replica.hash_hex].files.pop(data_name(timestamp), None) is not None:
+            for name in [each for each in replica.names if _is_data_of(each, timestamp)]:
+                del contents.objects[replica.hash_hex].files[name]
                 contents.touch()
 
     def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:

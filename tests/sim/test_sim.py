@@ -73,6 +73,18 @@ PACKED_CAUGHT_BY = {
     "compaction copies nothing": ("plain", "1..20"),
 }
 """Mutations of write batches and of the packed engine, with the mix and the seeds."""
+FRAGMENTS_CAUGHT_BY = {
+    "one phase": ("race", "interrupted,flapping"),
+    "k is enough": ("race", "flapping,second-down"),
+    "prepared ignored": ("race", "interrupted,flapping"),
+    "discarded by age": ("race", "interrupted,busy"),
+    "never settled": ("reads", "interrupted"),
+    "in sync unrebuilt": ("reads", "in-turns,flapping"),
+    "wrong index rebuilt": ("reads", "emptied"),
+    "fragments unverified": ("reads", "rotten"),
+    "handed off unconfirmed": ("reads", "moved,flapping"),
+}
+"""Mutations of erasure coding, with the mix and the faults."""
 CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
 """The problems that no check has found. A mutation that only causes one of them shows nothing about the checks."""
 
@@ -286,9 +298,30 @@ def test_the_loss_of_a_locked_version_is_noticed(mutation):
     assert_noticed(mutation, "locks", LOCKS_CAUGHT_BY[mutation])
 
 
+def test_erasure_coded_objects_survive_interrupted_writes_a_lost_drive_and_a_new_ring():
+    options = "--engine", "packed", "--mix", "reads", "--faults", "interrupted,emptied,moved"
+    trace = passes("--scheme", "2+2", *options, "--seed", "1", "--trace")
+    assert " is killed" in trace and "SSYNC" in trace
+
+
+@pytest.mark.long
+def test_erasure_coded_objects_survive_every_mix_on_both_engines():
+    command = [sys.executable, "-m", "tests.sim.campaign", "--seeds", "88", "--jobs", "2"]
+    found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert found.returncode == 0 and "88 seeds, 0 failed" in found.stdout, found.stdout + found.stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", FRAGMENTS_CAUGHT_BY)
+def test_mutations_of_erasure_coding_are_noticed(mutation):
+    mix, faults = FRAGMENTS_CAUGHT_BY[mutation]
+    assert_heard(mix, mutation, faults, "--scheme", "2+2")
+
+
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
     caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
-    caught |= PACKED_CAUGHT_BY
-    known = re.findall(r'^    "(.+)": _\w+,$', (ROOT / "tests/sim/mutations.py").read_text(), re.MULTILINE)
+    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY
+    source = "".join((ROOT / "tests/sim" / name).read_text() for name in ("mutations.py", "fragment_mutations.py"))
+    known = re.findall(r'^    "(.+)": _\w+,$', source, re.MULTILINE)
     assert sorted(known) == sorted(caught)

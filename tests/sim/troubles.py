@@ -7,17 +7,17 @@ some faults does not change the others.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from itertools import cycle, product
 
 import eventlet
 
 from tests.sim.host import HOST
 from tests.sim.network import Weather
-from tests.sim.nodes import REPLICATORS, Node
+from tests.sim.nodes import RECONSTRUCTOR, REPLICATORS, Node
 from tests.sim.stores import PackedStore
 from tests.sim.told import CLOCKS_APART_S
-from tests.sim.world import World
+from tests.sim.world import Proxy, World
 
 _BEGINS_S = (0.5, 10.0)
 _LASTS_S = (1.0, 5.0, 15.0)
@@ -26,6 +26,8 @@ RINGS_KNOWN_S = 6.0
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
 _BETWEEN_PASSES_S = 4.0
 _PASSES_TO_CATCH_UP = 4
+_INTERRUPTED, _PUT_S = 0.25, 0.04
+_ROTTEN = 4
 _PASSES_TO_MOVE, _BETWEEN_PASSES_TO_MOVE_S = 3, 21.0
 
 
@@ -44,8 +46,10 @@ class Troubles:
         if "left-behind" in names:
             self._leave_behind()
         for name in names:
-            eventlet.spawn(TROUBLES[name], self, self._chance(name))
+            eventlet.spawn(ERASURE_TROUBLES[name], self, self._chance(name))
         eventlet.spawn(self._run_daemons)
+        if self._world.scheme is not None:
+            eventlet.spawn(self._run_reconstructors, self._chance("reconstructors"))
 
     def end(self) -> None:
         """Stops starting new passes."""
@@ -62,6 +66,12 @@ class Troubles:
             if self._is_over:
                 return
             next(nodes).run_pass(name)
+
+    def _run_reconstructors(self, chance: random.Random) -> None:
+        """Runs reconstructors side by side, so that they race with the clients and with each other."""
+        while not self._is_over:
+            eventlet.spawn(chance.choice(self._world.nodes).run_pass, RECONSTRUCTOR)
+            eventlet.sleep(chance.uniform(0, _BETWEEN_PASSES_S))
 
     def _begin(self, chance: random.Random) -> None:
         eventlet.sleep(chance.uniform(*_BEGINS_S))
@@ -209,6 +219,49 @@ class Troubles:
         """Sets one proxy's clock back, from the start of the run."""
         chance.choice(self._world.proxies).process.skew_s = -CLOCKS_APART_S
 
+    def interrupted(self, chance: random.Random) -> None:
+        """Kills a proxy during some PUTs, at any step between the first prepare and the last commit."""
+
+        def kill(proxy: Proxy) -> None:
+            if proxy.process.is_alive and not self._is_over:
+                HOST.trace(f"{proxy.name} is killed")
+                proxy.process.kill()
+                self._world.network.cut(proxy.process)
+                proxy.start()
+                proxy.process.skew_s = skews_s[proxy.name]
+
+        def on_put(proxy: Proxy) -> None:
+            skews_s[proxy.name] = proxy.process.skew_s
+            if chance.random() < _INTERRUPTED:
+                eventlet.spawn_after(chance.uniform(0, _PUT_S), kill, proxy)
+
+        skews_s: dict[str, float] = {}
+        self._world.on_put = on_put
+
+    def second_down(self, chance: random.Random) -> None:
+        """Cuts the power of a node other than the victim, so that two may be away at once."""
+        node = chance.choice([node for node in self._world.nodes if node is not self.victim])
+        self._begin(chance)
+        node.crash(has_power_cut=True)
+        self._last(chance)
+        node.start()
+
+    def flapping(self, chance: random.Random) -> None:
+        """Cuts off one node after another from the proxies, so that consecutive requests meet different quorums."""
+        while not self._is_over:
+            name, network = chance.choice(self._world.nodes).name, self._world.network
+            pairs = {(proxy.name, name) for proxy in self._world.proxies} - network.blocked
+            network.blocked |= pairs
+            eventlet.sleep(chance.uniform(0.5, 4.0))
+            network.blocked -= pairs
+
+    def rotten(self, chance: random.Random) -> None:
+        """Silently corrupts fragments on one drive of the victim."""
+        for _ in range(_ROTTEN):
+            self._begin(chance)
+            if not self._is_over and (drive := self.victim.root / self.victim.disks[0]).is_dir():
+                HOST.trace(f"damaged {drive.name} {self.victim.store.corrupt(drive, chance)}")
+
 
 Trouble = Callable[[Troubles, random.Random], None]
 TROUBLES: dict[str, Trouble] = {
@@ -225,10 +278,18 @@ TROUBLES: dict[str, Trouble] = {
     "left-behind": Troubles.left_behind,
     "clocks": Troubles.clocks,
 }
+ERASURE_TROUBLES: dict[str, Trouble] = {
+    **TROUBLES,
+    "interrupted": Troubles.interrupted,
+    "second-down": Troubles.second_down,
+    "flapping": Troubles.flapping,
+    "rotten": Troubles.rotten,
+}
+"""The faults from which a run with erasure coding chooses."""
 
 
-def troubles_of(text: str, seed: int = 0) -> list[str]:
+def troubles_of(text: str, seed: int = 0, known: Collection[str] = TROUBLES) -> list[str]:
     """Parses a list of faults: none, all, comma-separated names, or a number of faults to choose by the seed."""
     if text.isdecimal():
-        return random.Random(f"troubles of {seed}").sample([*TROUBLES], min(int(text), len(TROUBLES)))
-    return {"": [], "none": [], "all": [*TROUBLES]}.get(text, text.split(","))
+        return random.Random(f"troubles of {seed}").sample([*known], min(int(text), len(known)))
+    return {"": [], "none": [], "all": [*known]}.get(text, text.split(","))

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 from objstore.config.cluster import load_cluster
+from objstore.core.policy import ErasureScheme
 from objstore.ring import moves
 from objstore.ring.builder.new_device import NewDevice
 from objstore.ring.builder.state import RingBuilder
@@ -29,6 +30,14 @@ POLICIES = ("gold", "silver")
 _SECOND_POLICY = """[storage-policy:1]
 name = silver
 """
+_ERASURE_CODING = """policy_type = erasure_coding
+ec_type = {0.ec_type}
+ec_num_data_fragments = {0.data_fragments}
+ec_num_parity_fragments = {0.parity_fragments}
+ec_object_segment_size = {0.segment_size}
+"""
+SEGMENT_BYTES = 4096
+"""So small that most objects of a run have several segments."""
 SKEWS_S = (0.0, 0.0, 0.4, -0.7, 2.5)
 
 
@@ -39,11 +48,12 @@ class Proxy:
         self.name = name
         self.swift_dir = swift_dir
         self.skew_s = skew_s
+        self.wrap: Callable[[Any], Any] = lambda app: app
         self.start()
 
     def start(self) -> None:
         self.process = Process(self.name, None, self.skew_s)
-        self.app: Any = make_proxy(self.swift_dir)
+        self.app: Any = self.wrap(make_proxy(self.swift_dir))
 
 
 class World:
@@ -53,13 +63,21 @@ class World:
     policy_count: The number of POLICIES that are configured, starting with the first.
     skews_s: The possible offsets of the clocks.
     engine: The storage engine of every policy, as a key of STORES.
+    scheme: The erasure coding of the first policy. The cluster then has one node more than the scheme has fragments.
     """
 
     def __init__(
-        self, root: Path, policy_count: int = 1, skews_s: Sequence[float] = SKEWS_S, engine: str = "files"
+        self,
+        root: Path,
+        policy_count: int = 1,
+        skews_s: Sequence[float] = SKEWS_S,
+        engine: str = "files",
+        scheme: ErasureScheme | None = None,
     ) -> None:
         self.store = STORES[engine]
         self.root = root
+        self.scheme = scheme
+        self.on_put: Callable[[Proxy], None] = lambda proxy: None
         self._skews_s = skews_s
         self.policy_count = policy_count
         self.network = Network()
@@ -72,11 +90,18 @@ class World:
                 self.network,
                 self.store,
             )
-            for number in range(chance.choice((4, 4, 5)))
+            for number in range(chance.choice((4, 4, 5)) if scheme is None else scheme.fragment_count + 1)
         ]
         kinds = [*PORTS, "object-1"] if policy_count > 1 else [*PORTS]
         self.builders = {kind: RingBuilder.create(PART_POWER, 3, 0) for kind in kinds}
+        if scheme is not None:
+            self.builders["object"] = RingBuilder.create(PART_POWER, scheme.fragment_count, 0)
         self.proxies: list[Proxy] = []
+
+    @property
+    def width(self) -> int:
+        """The number of drives that store an object of the first policy."""
+        return 3 if self.scheme is None else self.scheme.fragment_count
 
     def start(self, consistency: str = "available") -> None:
         self.network.install()
@@ -84,6 +109,7 @@ class World:
             self.store.install()
         for node in self.nodes:
             node.make()
+            node.has_fragments = self.scheme is not None
             node.skew_s = HOST.random.choice(self._skews_s)
             for kind, builder in self.builders.items():
                 for disk in node.disks:
@@ -96,7 +122,8 @@ class World:
             self.directories[name] = self.root / name
             self.directories[name].mkdir()
         engine = f"diskfile_module = {self.store.diskfile_module}\n"
-        conf = SWIFT_CONF + engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
+        conf = SWIFT_CONF + ("" if self.scheme is None else _ERASURE_CODING.format(self.scheme))
+        conf += engine + (_SECOND_POLICY + engine) * (self.policy_count - 1)
         conf += f"[objstore]\nconsistency = {consistency}\n"
         for name, directory in self.directories.items():
             (directory / "swift.conf").write_text(conf)
