@@ -2,6 +2,7 @@
 
     python -m tests.soak --seconds 600 --seed 7
     python -m tests.soak --mix reads --seconds 3600     checks that every read sees every acknowledged write (reads.py)
+    python -m tests.soak --scheme 2+2 --drives          erasure coding, while drives are added
 
     clients.py     the clients and their history
     passing.py     transient faults of nodes, processes, clocks and links

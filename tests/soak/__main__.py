@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.soak.on_cluster import soak_on_loopback
 from tests.soak.on_network import soak_on_network
-from tests.soak.reads import NODES, judge_reads
+from tests.soak.reads import judge_reads
 from tests.support.namespaces import why_not
 
 
@@ -29,11 +29,13 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument(
         "--victims",
         type=int,
-        choices=range(1, len(NODES) + 1),
+        choices=range(1, 5),
         default=1,
         help="of the mix reads: nodes that are hurt, also at once (1: a majority of all copies is always well)",
     )
     parser.add_argument("--engine", choices=("packed", "files"), default="packed", help="of every policy (packed)")
+    parser.add_argument("--scheme", default="", metavar="K+M", help="erasure coding, with a node for each fragment")
+    parser.add_argument("--drives", action="store_true", help="add drives meanwhile (the mix plain, on loopback)")
     parser.add_argument("--seconds", type=float, default=30.0, help="of clients and faults (30)")
     parser.add_argument("--seed", type=int, default=None, help="what is done to whom (the clock's)")
     parser.add_argument("--directory", type=Path, default=None, help="where the cluster lies (a temporary one)")
@@ -50,14 +52,17 @@ def main(argv: Sequence[str]) -> int:
         parser.error("--no-namespaces: --mix reads cuts links")
     if (is_of_reads or arguments.namespaces) and reason:
         parser.error(f"--namespaces: {reason}")
-    has_links = not reason if arguments.namespaces is None else arguments.namespaces
-    begin = soak_on_network if has_links else soak_on_loopback
+    if arguments.drives and (is_of_reads or arguments.namespaces):
+        parser.error("--drives: it works only with the mix plain on loopback")
+    has_links = not (reason or arguments.drives) if arguments.namespaces is None else arguments.namespaces
+    begin = soak_on_network if has_links else partial(soak_on_loopback, changes_drives=arguments.drives)
     if is_of_reads:
         begin = partial(judge_reads, victim_count=arguments.victims)
     seed = int(time.time()) if arguments.seed is None else arguments.seed
     print(f"seed {seed}, {'on a network whose links are cut' if has_links else 'on loopback'}", flush=True)
     with tempfile.TemporaryDirectory(dir=arguments.directory) as directory:
-        outcome = begin(Path(directory), arguments.seconds, seed, partial(print, flush=True), engine=arguments.engine)
+        say = partial(print, flush=True)
+        outcome = begin(Path(directory), arguments.seconds, seed, say, engine=arguments.engine, scheme=arguments.scheme)
     print(outcome.report)
     return 1 if outcome.problems else 0
 

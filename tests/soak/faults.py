@@ -37,6 +37,15 @@ class Target(Nodes, Protocol):
     def disks(self) -> Disks: ...
 
 
+class RingChanges(Protocol):
+    """A cluster whose drives can be changed."""
+
+    def change_drives(self, chance: random.Random) -> str:
+        """Starts a planned change, and returns its description."""
+
+    def is_changing(self) -> bool: ...
+
+
 class Faults:
     """is_whole: Returns whether the cluster has converged. Destructive faults pause the clients and wait for that."""
 
@@ -49,6 +58,7 @@ class Faults:
         splitting: Splitting | None = None,
         say: Callable[[str], None] = lambda text: None,
         destroys_every_s: float = 12.0,
+        changes: RingChanges | None = None,
     ) -> None:
         self._target = target
         self._random = random.Random(f"{seed}/faults")
@@ -64,6 +74,9 @@ class Faults:
             self._destructive += [self._records_lost]
         if splitting is not None:
             self._mild += Links(splitting, target.nodes, self._random, self._log).kinds
+        self._changes = changes
+        if changes is not None:
+            self._destructive += [self._drives_changed] * 2
         self.calm_s = 0.0
         """The time for which the clients were paused."""
 
@@ -75,15 +88,20 @@ class Faults:
         """Injects faults until the run is over. All transient faults are undone by then."""
         next_s = time.monotonic() + self._destroys_every_s / 2
         while not is_over.is_set():
-            if time.monotonic() >= next_s:
+            # During a change, the cluster is not whole for minutes, and the clients must not wait for that.
+            if time.monotonic() >= next_s and not (self._changes and self._changes.is_changing()):
                 self._random.choice(self._destructive)()
                 next_s = time.monotonic() + self._destroys_every_s
             else:
                 self._random.choice(self._mild)(is_over)
             is_over.wait(self._random.uniform(0.1, 1.0))
 
+    def _drives_changed(self) -> None:
+        assert self._changes is not None
+        self._log(self._changes.change_drives(self._random))
+
     def _byte_flipped(self, is_over: threading.Event) -> None:
-        """Flips a byte in one replica of an object that has three intact replicas."""
+        """Flips a byte in one replica of an object whose replicas are all intact."""
         found = [
             copies
             for copies in self._target.disks().objects()
@@ -99,7 +117,7 @@ class Faults:
         path, offset = DriveObjects(place.path, copies.policy_index).body_place(copies.partition, copies.hash, name)
         body = copies.bodies[place]
         with suppress(FileNotFoundError):  # Overwritten or deleted meanwhile.
-            flip(path, offset + self._random.randrange(body.size))
+            flip(path, offset + self._random.randrange(body.stored_size))
             self._log(f"a byte of {body.name} on {place} flipped ({name})")
 
     def _logs_sealed(self, is_over: threading.Event) -> None:

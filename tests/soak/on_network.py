@@ -11,13 +11,15 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from tests.replay.client import Answer
-from tests.soak.on_cluster import configure
+from tests.soak.on_cluster import configure, consistency_of, node_count, policies_of
 from tests.soak.run import Outcome, soak
 from tests.support.lying_there import Disks
 from tests.support.namespaces import Network
 from tests.support.network_cluster import NetworkCluster
 
-NODES = ("n1", "n2", "n3", "n4")
+
+def nodes_for(scheme: str) -> tuple[str, ...]:
+    return tuple(f"n{number + 1}" for number in range(node_count(scheme)))
 
 
 def soak_on_network(
@@ -27,11 +29,18 @@ def soak_on_network(
     say: Callable[[str], None] = lambda text: None,
     *,
     engine: str = "packed",
+    scheme: str = "",
 ) -> Outcome:
     with (
-        Network(NODES) as network,
+        Network(nodes_for(scheme)) as network,
         _Target(
-            directory, network, options=(), configure=lambda template: configure(template.configure), engine=engine
+            directory,
+            network,
+            options=(),
+            configure=lambda template: configure(template.configure),
+            engine=engine,
+            policies=policies_of(scheme),
+            consistency=consistency_of(scheme),
         ) as target,
     ):
         target.log_in(seed)

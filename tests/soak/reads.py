@@ -26,14 +26,14 @@ from pathlib import Path
 from tests.sim.conversation import CLIENTS, Answer, Conversation
 from tests.sim.judge import Violation, violations
 from tests.sim.told import Operation
-from tests.soak.on_cluster import configure
+from tests.soak.on_cluster import configure, policies_of
+from tests.soak.on_network import nodes_for
 from tests.soak.passing import Clocks, Links, Log, Processes, one_after_another
 from tests.soak.run import Outcome
 from tests.support.cluster import Cluster
 from tests.support.namespaces import Network
 from tests.support.network_cluster import Machine, NetworkCluster
 
-NODES = ("n1", "n2", "n3", "n4")
 AT_ONCE = 16
 """The number of concurrent conversations."""
 _USER = "judge:judge"
@@ -102,6 +102,7 @@ def judge_reads(
     *,
     victim_count: int = 1,
     engine: str = "packed",
+    scheme: str = "",
 ) -> Outcome:
     """victim_count: The number of nodes that may be faulty, even at once. With one, two of three replicas stay
     healthy."""
@@ -111,9 +112,15 @@ def judge_reads(
         return random.Random(f"{of} of {seed}")
 
     with (
-        Network(NODES) as network,
+        Network(nodes_for(scheme)) as network,
         NetworkCluster(
-            directory, network, options=(), configure=_configure, consistency="strong", engine=engine
+            directory,
+            network,
+            options=(),
+            configure=_configure,
+            consistency="strong",
+            engine=engine,
+            policies=policies_of(scheme),
         ) as cluster,
         ThreadPoolExecutor(AT_ONCE + 2) as pool,
     ):

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from tests.soak import clients, history
 from tests.soak.clients import CONTAINERS, OBJECTS, SEGMENTS, Client, Gate, Journal, Key
-from tests.soak.faults import Faults, Splitting, Target
+from tests.soak.faults import Faults, RingChanges, Splitting, Target
 from tests.support.final_check import ABSENT, FinalCheck, Problem, counted
 from tests.support.healing import Site
 
@@ -34,6 +34,7 @@ def soak(
     seconds: float,
     seed: int,
     splitting: Splitting | None = None,
+    changes: RingChanges | None = None,
     say: Callable[[str], None] = lambda text: None,
 ) -> Outcome:
     """site, target: The same running cluster, with its daemons. ask: Sends a client's request."""
@@ -43,6 +44,8 @@ def soak(
         assert status in (201, 202), (status, body)
 
     def problems() -> list[Problem]:
+        if changes is not None and changes.is_changing():
+            return [Problem("handoff", "the change of drives has not ended")]
         disks = site.disks()
         try:
             check = FinalCheck(disks, site.ask_proxy, site.ask_place, joined=journal.joined())
@@ -50,7 +53,7 @@ def soak(
         except OSError as error:
             return [Problem("read", f"somebody does not answer: {error}")]
 
-    faults = Faults(target, seed, gate, lambda: not problems(), splitting, say)
+    faults = Faults(target, seed, gate, lambda: not problems(), splitting, say, changes=changes)
     is_over = threading.Event()
     threads = [_Thread(Client(number, seed, ask, journal, gate).run, is_over) for number in range(CLIENTS)]
     faulty = _Thread(faults.run, is_over)

@@ -3,7 +3,7 @@
     check = FinalCheck(disks, ask_proxy, ask_place)
     assert check.problems(expected) == []
 
-Each object must have three intact replicas on its primaries and none on handoffs. Its state must be consistent with the
+Each object must have an intact replica or fragment on each primary, and none on handoffs. Its state must agree with the
 responses that clients received. It must read correctly through the proxy, and every replica of its container must list
 it. Databases must be on their primaries and nowhere else, their counts must equal their rows, and account totals must
 equal the sums. No container update may be pending.

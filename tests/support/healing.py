@@ -36,6 +36,7 @@ SETTINGS = (
     ("object", "object-auditor", "files_per_second", 0),
     # A frozen peer delays a pass by at most this time.
     ("object", "object-replicator", "http_timeout", 5),
+    ("object", "object-reconstructor", "http_timeout", 5),
     ("container", "container-replicator", "node_timeout", 5),
     ("account", "account-replicator", "node_timeout", 5),
     # Counts that lost a race are reported again in the next rounds.

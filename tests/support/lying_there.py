@@ -6,6 +6,7 @@ The module only reads the drives and sends no requests. A Place is one drive of 
 from __future__ import annotations
 
 import hashlib
+import re
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,8 +15,11 @@ from pathlib import Path
 
 from objstore.cluster.local.servers import ServerFile
 from objstore.config.cluster import Cluster, load_cluster
+from objstore.core.policy import ErasureScheme
 from objstore.db.merge import split_bytes
+from objstore.erasure.header import BadFragment
 from objstore.middleware.objects.slo.headers import OVERRIDE_ETAG, SLO_ETAG
+from objstore.replication.fragments.rebuild import decoder_for
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import Device, Ring
 from objstore.runtime.disk.fs import Fs
@@ -25,6 +29,7 @@ from objstore.storage.files.audit import examine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.replicas import AuditFailure, DamagedObject
 from objstore.storage.resolve import resolve
+from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
 from tests.support.drive_objects import DriveObjects, hash_directories, listed
 
 _BLOCK = 1 << 20
@@ -50,6 +55,7 @@ class Body:
     problem: How the replica is corrupt, or "" if it is intact.
     shown_etag: The ETag that clients see. For a manifest it is derived from the segments.
     listed: The size and ETag in a listing.
+    stored_size: The bytes on the drive. For a fragment, all other fields describe the whole object.
     """
 
     name: str
@@ -59,6 +65,7 @@ class Body:
     problem: str = ""
     shown_etag: str = ""
     listed: tuple[int, str] = (0, "")
+    stored_size: int = 0
 
 
 @dataclass(slots=True)
@@ -74,8 +81,14 @@ class Copies:
 
     @property
     def is_at_home(self) -> bool:
-        """Whether the object is identical on all primaries and exists nowhere else."""
-        return set(self.names) == set(self.homes) and len(set(self.names.values())) == 1
+        """Whether the object is identical on all primaries and exists nowhere else.
+
+        Fragments must be committed, and each must have the index of its primary.
+        """
+        if set(self.names) != set(self.homes):
+            return False
+        found = {" ".join(self.names[home]).replace(f"#{index}#d", "#d") for index, home in enumerate(self.homes)}
+        return len(found) == 1 and not re.search(r"#[0-9]", found.pop())
 
     @property
     def body(self) -> Body | None:
@@ -136,6 +149,7 @@ class Disks:
 
     def _objects(self, index: int, ring: Ring, reads_bodies: bool) -> Iterable[Copies]:
         found: dict[tuple[str, str], Copies] = {}
+        scheme = next(policy.erasure for policy in self.cluster.policies if policy.index == index)
         for place in self.places(ring):
             drive = DriveObjects(place.path, index)
             for partition, hash_hex in drive.all():
@@ -153,7 +167,8 @@ class Disks:
                     copies.bodies[place] = _judged(
                         partial(drive.open, partition, hash_hex)
                         if parts.row
-                        else partial(examine, Fs(), self.cluster.secrets, parts.directory, address)
+                        else partial(examine, Fs(), self.cluster.secrets, parts.directory, address),
+                        scheme,
                     )
         return found.values()
 
@@ -194,10 +209,10 @@ def _in_effect(names: Iterable[str]) -> tuple[str, ...]:
     tombstone."""
     live = resolve(names)
     files = (live.data, live.meta, live.content_type_meta) if live.data else (live.tombstone,)
-    return tuple(sorted(file.name for file in files if file is not None))
+    return tuple(sorted({file.name for file in (*files, *live.fragments) if file is not None}))
 
 
-def _judged(open_replica: Callable[[], StoredObject | Absent]) -> Body:
+def _judged(open_replica: Callable[[], StoredObject | Absent], scheme: ErasureScheme | None) -> Body:
     try:
         found = open_replica()
     except (AuditFailure, DamagedObject, OSError) as error:
@@ -205,18 +220,36 @@ def _judged(open_replica: Callable[[], StoredObject | Absent]) -> Body:
     if isinstance(found, Absent):
         return Body("", "", 0, "", "gone meanwhile")
     with found:
-        digest, offset = hashlib.md5(), 0
-        while data := found.body.pread(_BLOCK, offset):
-            digest.update(data)
-            offset += len(data)
         headers: Mapping[str, str] = found.headers
-        etag = headers["etag"]
-        problem = "" if (digest.hexdigest(), offset) == (etag, found.size) else "wrong bytes"
+        if scheme is None:
+            etag, size, problem = headers["etag"], found.size, _body_problem(found)
+        else:
+            etag, size, problem = headers[OBJECT_ETAG], int(headers[OBJECT_LENGTH]), _archive_problem(found, scheme)
         content_type = headers.get("content-type", "")
         _, joined_size = split_bytes(content_type)
-        row = int(joined_size or found.size), headers.get(OVERRIDE_ETAG, etag)
+        row = int(joined_size or size), headers.get(OVERRIDE_ETAG, etag)
         shown = headers.get(SLO_ETAG, etag)
-        return Body(found.address.name, etag, found.size, content_type, problem, shown, row)
+        return Body(found.address.name, etag, size, content_type, problem, shown, row, found.size)
+
+
+def _body_problem(found: StoredObject) -> str:
+    digest, offset = hashlib.md5(), 0
+    while data := found.body.pread(_BLOCK, offset):
+        digest.update(data)
+        offset += len(data)
+    return "" if (digest.hexdigest(), offset) == (found.etag, found.size) else "wrong bytes"
+
+
+def _archive_problem(found: StoredObject, scheme: ErasureScheme) -> str:
+    decoder = decoder_for(scheme, found.headers)
+    layout = decoder.layout
+    try:
+        for number in range(layout.segment_count):
+            data = found.body.pread(layout.fragment_size(number), layout.archive_offset(number))
+            decoder.verify(number, int(found.headers[FRAGMENT_INDEX]), data)
+    except BadFragment as error:
+        return str(error)
+    return "" if found.size == layout.archive_size else "wrong size"
 
 
 def _names_in(path: str, kind: str) -> tuple[str, ...]:
