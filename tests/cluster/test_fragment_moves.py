@@ -6,10 +6,12 @@ import json
 import random
 import time
 from collections import Counter
+from itertools import chain
 
 import pytest
 
 from objstore.ring.reload import CHECK_INTERVAL_S
+from objstore.storage.resolve import resolve
 from tests.cluster.test_drives import RINGS, change
 from tests.support.cluster import Cluster, objstore, until
 from tests.support.healing import OneDirectory
@@ -51,7 +53,7 @@ def placement(cluster) -> dict[tuple[str, int], str]:
 
 def fewest_fragments(cluster) -> int:
     """Returns the number of different fragments of the object that has the fewest, on any drives."""
-    return min(len({name for names in each.names.values() for name in names}) for each in objects(cluster))
+    return min(len(resolve(set(chain(*each.names.values()))).fragments) for each in objects(cluster))
 
 
 def totals(cluster) -> Counter:

@@ -203,6 +203,12 @@ class Conversation:
             for each in requests:
                 self._ask(self._swap(each) if each.is_swap else each)
 
+    def write_again(self) -> None:
+        """Overwrites the permanent objects, without reading them afterwards."""
+        for number, path in enumerate(OBJECTS[:-1]):
+            self._ask(Request(Verb.PUT, path, number % 2, f"last {number}", _SIZES[-1]))
+            self._site.wait(_AGAIN_S)
+
     def read_again(self) -> dict[str, Operation]:
         """Reads every object that a client has named, and lists its container. Returns the reads by path."""
         paths = sorted({each.path for each in self.operations if "/" in each.path})

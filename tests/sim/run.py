@@ -226,6 +226,9 @@ def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Scri
         troubles = Troubles(world, outcome.seed)
         troubles.begin(names)
         conversation = converse(world, outcome.seed, script)
+        if "interrupted" in names:
+            troubles.interruption_rate = 1.0  # Only the daemons can settle these writes.
+            conversation.write_again()
         troubles.end()
     if world.scheme is not None:
         problems = _heal_fragments(world, outcome, conversation)

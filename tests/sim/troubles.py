@@ -26,7 +26,9 @@ RINGS_KNOWN_S = 6.0
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
 _BETWEEN_PASSES_S = 4.0
 _PASSES_TO_CATCH_UP = 4
-_INTERRUPTED, _PUT_S = 0.25, 0.04
+_PUT_S = (0.005, 0.01, 0.02)
+"""Typical times after which a PUT is committed."""
+_LAST_MESSAGES_S = 0.004
 _ROTTEN = 4
 _PASSES_TO_MOVE, _BETWEEN_PASSES_TO_MOVE_S = 3, 21.0
 
@@ -38,6 +40,7 @@ class Troubles:
         self._world = world
         self._seed = seed
         self._is_over = self._has_moved = False
+        self.interruption_rate = 0.3
         self.victim: Node = self._chance("victim").choice(world.nodes)
 
     def begin(self, names: Sequence[str]) -> None:
@@ -220,22 +223,26 @@ class Troubles:
         chance.choice(self._world.proxies).process.skew_s = -CLOCKS_APART_S
 
     def interrupted(self, chance: random.Random) -> None:
-        """Kills a proxy during some PUTs, at any step between the first prepare and the last commit."""
+        """Kills a proxy during some PUTs. Its last messages, such as its commits, reach only some of the nodes."""
+        network = self._world.network
 
         def kill(proxy: Proxy) -> None:
-            if proxy.process.is_alive and not self._is_over:
-                HOST.trace(f"{proxy.name} is killed")
-                proxy.process.kill()
-                self._world.network.cut(proxy.process)
-                proxy.start()
-                proxy.process.skew_s = skews_s[proxy.name]
+            deaf = chance.sample(self._world.nodes, chance.randrange(len(self._world.nodes)))
+            pairs = {(proxy.name, node.name) for node in deaf} - network.blocked
+            network.blocked |= pairs
+            eventlet.sleep(_LAST_MESSAGES_S)
+            HOST.trace(f"{proxy.name} is killed")
+            skew_s = proxy.process.skew_s
+            proxy.process.kill()
+            network.cut(proxy.process)
+            proxy.start()
+            proxy.process.skew_s = skew_s
+            network.blocked -= pairs
 
         def on_put(proxy: Proxy) -> None:
-            skews_s[proxy.name] = proxy.process.skew_s
-            if chance.random() < _INTERRUPTED:
-                eventlet.spawn_after(chance.uniform(0, _PUT_S), kill, proxy)
+            if chance.random() < self.interruption_rate:
+                eventlet.spawn_after(chance.uniform(0, chance.choice(_PUT_S)), kill, proxy)
 
-        skews_s: dict[str, float] = {}
         self._world.on_put = on_put
 
     def second_down(self, chance: random.Random) -> None:

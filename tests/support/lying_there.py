@@ -6,7 +6,6 @@ The module only reads the drives and sends no requests. A Place is one drive of 
 from __future__ import annotations
 
 import hashlib
-import re
 import sqlite3
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -28,7 +27,7 @@ from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.audit import examine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.replicas import AuditFailure, DamagedObject
-from objstore.storage.resolve import resolve
+from objstore.storage.resolve import hash_parts, resolve, versions_of
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, OBJECT_LENGTH
 from tests.support.drive_objects import DriveObjects, hash_directories, listed
 
@@ -87,8 +86,11 @@ class Copies:
         """
         if set(self.names) != set(self.homes):
             return False
-        found = {" ".join(self.names[home]).replace(f"#{index}#d", "#d") for index, home in enumerate(self.homes)}
-        return len(found) == 1 and not re.search(r"#[0-9]", found.pop())
+        live_sets = [resolve(self.names[home]) for home in self.homes]
+        return len({tuple(hash_parts(live)) for live in live_sets}) == 1 and all(
+            [each[1:] for each in versions_of(live).fragments] in ([], [(index, True)])
+            for index, live in enumerate(live_sets)
+        )
 
     @property
     def body(self) -> Body | None:
@@ -209,7 +211,7 @@ def _in_effect(names: Iterable[str]) -> tuple[str, ...]:
     tombstone."""
     live = resolve(names)
     files = (live.data, live.meta, live.content_type_meta) if live.data else (live.tombstone,)
-    return tuple(sorted({file.name for file in (*files, *live.fragments) if file is not None}))
+    return tuple(sorted({file.name for file in (*files, *live.fragments, *live.markers) if file is not None}))
 
 
 def _judged(open_replica: Callable[[], StoredObject | Absent], scheme: ErasureScheme | None) -> Body:

@@ -2,6 +2,7 @@
 
 import random
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -12,11 +13,13 @@ from objstore.object.passes.reconstruct import daemon, prepared
 from objstore.object.passes.reconstruct.jobs import FragmentRepairJob
 from objstore.peers.fragment_calls import NamedObject
 from objstore.replication import backfill
+from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.runtime.disk import change_tokens
 from objstore.wire.consistency.times import SPREAD, TO, devices_in
 from objstore.wire.fragments import Fragment
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.replication import fragments
+from tests.support.clock import SimClock
 from tests.support.reconstruction import NEW, OLD, CodedDrives
 from tests.support.storage_nodes import StorageNodes
 
@@ -304,3 +307,35 @@ def test_a_read_repair_pushes_a_tombstone(drives):
     drives.engine(first).delete(drives.address(NAME, first), NEW)
     assert list(spread(drives, first, others)) == others
     assert {drives.versions(NAME, node).deleted for node in others} == {NEW}
+
+
+@pytest.mark.parametrize("body", [SMALL * 4000, LARGE], ids=["small", "large"])
+def test_all_transfers_of_a_node_share_its_rate_limit(drives, body):
+    clock, kb_s = SimClock(0.0), 16
+    reconstructor = drives.reconstructors[drives.primaries(NAME)[0]]
+    reconstructor.transfers = replace(reconstructor.transfers, throttle=BandwidthLimit(kb_s, clock, clock.advance))
+    drives.put(NAME, body, (0, 1))
+    for number in range(3):
+        drives.put(f"{NAME}{number}", body, (0, 1))
+    began_s = clock.monotonic()
+    rebuilt = drives.run(drives.primaries(NAME)[0])["rebuilt"]
+    # The limit allows a burst of half a second, and the last read is paid for afterwards.
+    assert rebuilt >= 2 and clock.monotonic() - began_s >= rebuilt * len(body) / 2 / (kb_s << 10) - 1.0
+
+
+@pytest.mark.parametrize(
+    ("kind", "body", "headers"),
+    [
+        (fragments.SUMMARIES, b"", [(TO, "1")]),
+        (fragments.SUMMARIES, bytes(10), [(TO, "1")]),
+        (fragments.SUMMARIES, bytes(5), []),
+        (fragments.INVENTORY, b"../", []),
+        (fragments.INVENTORY, b"abc " * 5000, []),
+        (fragments.RECORDS, b"abc", []),
+        (fragments.RECORDS, b" ".join(b"%032x" % number for number in range(fragments.RECORDS_MAX + 1)), []),
+    ],
+    ids=["none", "twice", "no requester", "no suffix", "too many suffixes", "no hash", "too many hashes"],
+)
+def test_an_invalid_survey_request_is_refused(drives, kind, body, headers):
+    client, member = drives.reconstructors[0].transfers.calls.client, drives.ring.primaries(0)[0]
+    assert client.request(member, "REPLICATE", "/0", [("Content-Type", kind), *headers], body).status == 400
