@@ -157,3 +157,19 @@ def test_an_emptied_drive_counts_as_failed_until_the_reconstructor_has_filled_it
         until(lambda: tolerance(cluster) == (2, 2, 1), "the drive is filled", 150, 1)
         server = load(cluster.directory.etc / "object.ring.gz").primaries(0)[0].address
         assert sum_of(samples(cluster, server), "objstore_erasure_spare_fragments", policy="cold") == 2
+
+
+@pytest.mark.long
+def test_a_dead_node_is_removed_while_the_drive_that_takes_its_place_is_being_filled(tmp_path):
+    cluster = Cluster(tmp_path, part_power=4, policies=("cold:2+2",))
+    hurry(cluster)
+    with cluster:
+        assert cluster.request("PUT", "/c")[0] == 201
+        client = Client(cluster, "a", 30)
+        cluster.kill_node("n1")
+        command(cluster, "drive", "add", "n2", "d2", "--yes")
+        assert "until a node is added" in command(cluster, "node", "remove", "n1", "--lost", "--yes")
+        with working([client]):
+            until(lambda: is_settled(cluster) and tolerance(cluster) == (2, 2, 1), "the repair has finished", 200, 1)
+        with cluster.killed("n3", "n4"):
+            client.check_all()

@@ -72,6 +72,12 @@ class Rings:
             old, new = ([name_of(ring, row[partition]) for row in ring.rows] for ring in (before, after))
             assert len(set(new)) == self.scheme.fragment_count
             changed = [index for index in range(len(new)) if old[index] != new[index]]
+            if not has_arrived and (move := before.moves.get(partition)) and name_of(before, move.source) in new:
+                # The move is cancelled, so its source must have its own index again.
+                index = before.members(partition)[-1].shares
+                assert is_lost and new[index] == name_of(before, move.source)
+                old[index] = new[index]
+                changed.remove(index)
             self.moved.update((old[index], new[index]) for index in changed)
             assert len(changed) <= 1 and not {new[index] for index in changed} & set(old), "fragments were reordered"
             if changed and not is_lost:
@@ -109,6 +115,15 @@ def test_a_change_of_one_drive_moves_only_its_share(tmp_path, shape):
         assert share and share == sum(count for pair, count in rings.moved.items() if drive in pair)
         # Rounding the other drives' shares to whole partitions can move one more fragment for each of them.
         assert rings.moved.total() - share <= rings.ring.device_count // 2
+
+
+def test_a_dead_node_is_exchanged_for_a_new_one_without_moving_any_other_fragment(tmp_path):
+    rings = Rings(tmp_path, "2+2", 4, 1)
+    before = [[name_of(rings.ring, device) for device in row] for row in rings.ring.rows]
+    assert rings.apply(add(5, "d1")) and rings.apply(RemoveDrive(node(4), "d1", is_lost=True))
+    after = [[name_of(rings.ring, device) for device in row] for row in rings.ring.rows]
+    assert after == [[(5, "d1") if name == (4, "d1") else name for name in row] for row in before]
+    assert not rings.ring.moves
 
 
 def run_history(etc, seed):

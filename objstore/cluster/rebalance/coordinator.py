@@ -318,7 +318,9 @@ class RingCoordinator:
                 builder.hold(moves, now_s)
             try:
                 rules = RingRules.of(name, policies)
-                placed[name] = place(name, builder, change, now_s, usage, rules, has_arrived=name in arrived)
+                placed[name] = place(
+                    name, builder, change, now_s, usage, rules, unfinished=None if name in arrived else moves
+                )
             except ChangeRefused as error:
                 refusals += error.reasons
         notes = dict.fromkeys(note for each in placed.values() for note in each.notes)

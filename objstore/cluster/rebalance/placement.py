@@ -17,7 +17,7 @@ from __future__ import annotations
 import copy
 import math
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from objstore.cluster.rebalance import device_changes
@@ -26,6 +26,7 @@ from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.rebalance.plan import DriveMoves, DriveUsage, Place, RebalanceStep, RingMoves
 from objstore.cluster.rebalance.ring_rules import RingRules
 from objstore.ring.builder.state import BuilderError, RingBuilder
+from objstore.ring.model import Move
 from objstore.runtime.net.listen import format_address
 
 STEPS_SHOWN = 6
@@ -57,11 +58,11 @@ def place(
     usage: DriveUsage,
     rules: RingRules = _REPLICATED,
     *,
-    has_arrived: bool = False,
+    unfinished: Mapping[int, Move] | None = None,
 ) -> RingPlacement:
     """Plans a change of one ring without modifying `builder`. The result is deterministic. Raises ChangeRefused.
 
-    has_arrived: Whether the ring's earlier moves end with this change.
+    unfinished: The ring's earlier moves that continue, or None if the change is a step that ends them.
     """
     changed = copy.deepcopy(builder)
     try:
@@ -70,9 +71,9 @@ def place(
         )
         if not rules.is_strict:
             return _Trial(ring, builder, changed, notes, now_s, usage).best(is_growing=isinstance(change, AddDrives))
-        notes += [f"{ring} ring: {note}" for note in rules.prepare_step(changed, may_grow=has_arrived)]
+        notes += [f"{ring} ring: {note}" for note in rules.prepare_step(changed, may_grow=unfinished is None)]
         notes += _check_strict_rules(ring, builder, changed, change, rules)
-        return _placed(ring, builder, changed, now_s, usage, notes, rules)
+        return _placed(ring, builder, changed, now_s, usage, notes, rules, unfinished)
     except BuilderError as error:
         raise ChangeRefused(f"{ring} ring: {error}") from None
 
@@ -173,9 +174,11 @@ def _placed(
     usage: DriveUsage,
     notes: list[str],
     rules: RingRules = _REPLICATED,
+    unfinished: Mapping[int, Move] | None = None,
 ) -> RingPlacement:
     seed = f"{ring} {changed.version}"
     changed.rebalance(now_s=now_s, seed=seed, is_strict=rules.is_strict)
+    rules.cancel_crossed_moves(changed, unfinished or {})
     first = RebalanceStep(sum(drive.gains for drive in _drive_moves(before, changed)), 0)
     last = copy.deepcopy(changed)
     found, is_more = _following(last, first, now_s, seed, rules)

@@ -5,12 +5,14 @@ They apply to the ring of such a policy, and to the account and container rings,
 - The slots of a partition are spread over as many nodes as possible, whatever the weights.
 - A planned change never lowers the number of failed nodes that the ring tolerates.
 - Only one slot of a partition moves at a time, without the exception for replicas that share a node.
+- A drive that has a fragment of a partition is not given another index while it is the source of a move.
 - The databases gain one replica in each automatic step until they have enough. A quorum of r+1 replicas then never
   needs more than the r that are in sync, and it intersects every quorum of the previous ring.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from objstore.cluster.policies.layout import predicted_layout, spreading_overload
@@ -24,6 +26,7 @@ from objstore.consistency.fault_tolerance import (
 )
 from objstore.core.policy import ErasureScheme, Policies
 from objstore.ring.builder.state import RingBuilder
+from objstore.ring.model import Move
 
 _REQUESTS = {"writes": "writes would continue", "reads": "reads would continue", "data": "data would survive"}
 
@@ -77,6 +80,19 @@ class RingRules:
             builder.set_overload(overload)
             notes.append(f"overload becomes {overload:.1%}, to spread each partition over as many nodes as possible")
         return notes
+
+    def cancel_crossed_moves(self, builder: RingBuilder, moves: Mapping[int, Move]) -> None:
+        """Returns a move's source to its slot if a rebalance has given it the slot of a lost drive.
+
+        The move's destination takes that slot instead. The partition has the same drives either way, but only one
+        fragment is then out of place.
+        """
+        if self.scheme is None or builder.rows is None:
+            return
+        for partition, move in moves.items():
+            row_of = {row[partition]: row for row in builder.rows}
+            if move.source in row_of and move.destination in row_of:
+                row_of[move.destination][partition], row_of[move.source][partition] = move
 
     def lost_tolerance(self, before: RingBuilder, changed: RingBuilder) -> str:
         """Describes how the placement on which `changed` converges tolerates fewer failed nodes, or returns ""."""
