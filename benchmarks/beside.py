@@ -2,7 +2,7 @@
 
     python -m benchmarks.beside --endpoint http://127.0.0.1:9000 --user ACCESS_KEY --key SECRET_KEY
                                 [--peer-dir DIR] [--fill 100000] [--drives 4] [--swift] [--only get-4k,head]
-                                [--engine files] [--scale 0.3] [--runs 3] [--profile]
+                                [--engine files] [--erasure 2+2] [--scale 0.3] [--runs 3] [--profile]
 
 Both servers receive the same requests, signed with Signature Version 4, in alternating runs. objstore runs as a new
 cluster with the defaults of `objstore up`. The CPU time and memory of the other server are those of the processes that
@@ -22,7 +22,8 @@ measure the shares of the processes and the kernel, and once under py-spy, which
 py-spy samples only Python code.
 
 A target is a ratio of objstore's figure to the other server's, for MinIO on four drives: a lower bound for a rate, and
-an upper bound for everything else.
+an upper bound for everything else. With --erasure, objstore's default policy is erasure-coded; MinIO uses 2+2 on four
+drives. benchmarks/erasure.py has the other measurements of such a policy.
 """
 
 from __future__ import annotations
@@ -69,6 +70,7 @@ FILL_STEP = 2000
 WRITES = ("PUT", "DELETE")
 DISK_TARGET = 15 / 32
 MEMORY_TARGET = 1.0
+ERASURE_LARGE_TARGET = 1.2
 _LISTENS = "0A"
 _TIME_LIMIT_S = 600.0
 _OWN = f"/{int(time.time())}"
@@ -159,7 +161,7 @@ class Api:
 
     def make_bucket(self) -> None:
         if not self._exists(""):
-            run(self._small("PUT", [""]))
+            run(self.small("PUT", [""]))
 
     def fill(self, count: int) -> None:
         """Uploads those of the first `count` objects of the fill that are missing."""
@@ -167,12 +169,12 @@ class Api:
             *names, last = _filled(range(first, min(first + FILL_STEP, count)))
             if not self._exists(last):
                 for part in filter(None, (names, [last])):
-                    run(self._small("PUT", part, BODY))
+                    run(self.small("PUT", part, BODY))
         self._fill_count = count
 
     def _exists(self, target: str) -> bool:
         try:
-            run(self._small("HEAD", [target]))
+            run(self.small("HEAD", [target]))
         except LoadError:
             return False
         return True
@@ -181,7 +183,7 @@ class Api:
         """Uploads the objects that the runs with these numbers need."""
         needed = [name for number in runs for name in case.before(number, count)]
         if needed := [*needed, *(name for name in case.kept if name not in self._kept)]:
-            run(self._large("PUT", needed, case.size) if case.size else self._small("PUT", needed, BODY))
+            run(self.large("PUT", needed, case.size) if case.size else self.small("PUT", needed, BODY))
             self._kept.update(case.kept)
 
     def once(self, case: Case, number: int, count: int) -> Figures:
@@ -191,9 +193,9 @@ class Api:
             targets = self._write_and_scatter(targets)
         load: Small | Large
         if case.size:
-            load = self._large(case.method, targets, case.size)
+            load = self.large(case.method, targets, case.size)
         else:
-            load = replace(self._small(case.method, targets, case.body), connections=case.connections)
+            load = replace(self.small(case.method, targets, case.body), connections=case.connections)
         time.sleep(0 if case.follows_writes else _SETTLE_S)
         before_s = self.server.used_s()
         outcome: Outcome = run(load)
@@ -206,15 +208,15 @@ class Api:
         chance = random.Random(targets[0])
         old = _filled(chance.sample(range(self._fill_count), min(self._fill_count, len(targets) // 2)))
         new = targets[len(old) :]
-        run(self._small("PUT", new, BODY))
+        run(self.small("PUT", new, BODY))
         return chance.sample([*old, *new], len(targets))
 
-    def _small(self, method: str, targets: Sequence[str], body: bytes = b"") -> Small:
+    def small(self, method: str, targets: Sequence[str], body: bytes = b"") -> Small:
         paths = [f"{self._bucket}{target}" for target in targets]
         lines = self._signed(method, paths, body, 0)
         return Small(self.server.address, method, paths, (), body, CONNECTIONS, _TIME_LIMIT_S, lines=lines)
 
-    def _large(self, method: str, targets: Sequence[str], size: int) -> Large:
+    def large(self, method: str, targets: Sequence[str], size: int) -> Large:
         paths = [f"{self._bucket}{target}" for target in targets]
         return Large(self.server.address, method, paths, (), size, lines=self._signed(method, paths, b"", size))
 
@@ -242,12 +244,17 @@ def swift(server: Server, cluster: Cluster) -> Api:
     return Api(server, f"{login.path}/{BUCKET}", lambda *_: {"Host": host, "X-Auth-Token": login.token})
 
 
-def own_cluster(folder: Path, drive_count: int, engine: str) -> tuple[Cluster, list[Path]]:
-    """Returns a cluster in `folder` and the directories of its data. drive_count: 0 for the default of four nodes."""
+def own_cluster(folder: Path, drive_count: int, engine: str, scheme: str = "") -> tuple[Cluster, list[Path]]:
+    """Returns a cluster in `folder` and the directories of its data.
+
+    drive_count: 0 for the default of four nodes.
+    scheme: The erasure scheme of the default policy, such as "2+2", or "" for three replicas.
+    """
     drives = [folder / f"drive{number}" for number in range(drive_count)]
     for drive in drives:
         drive.mkdir(parents=True, exist_ok=True)
     flags = ["--engine", engine, *(["--nodes", "1", "--drives", *map(str, drives)] if drives else [])]
+    flags += ["--policy", f"cold:{scheme}"] if scheme else []
     # The installed command shares no memory with this process, unlike the forked one of the tests.
     cluster = like_a_newcomers(folder / "cluster", *flags, program=[Path(sys.executable).with_name("objstore")])
     return cluster, drives or [cluster.directory.nodes]
@@ -364,6 +371,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--fill", type=int, default=0, metavar="N", help="first bring both servers to N objects")
     parser.add_argument("--drives", type=int, default=0, metavar="N", help="run objstore as one node with N drives")
     parser.add_argument("--engine", choices=OFFERED_ENGINES, default=PACKED_ENGINE, help="objstore's storage engine")
+    parser.add_argument("--erasure", default="", metavar="K+M", help="erasure scheme of objstore's policy")
     parser.add_argument("--swift", action="store_true", help="send objstore's requests through the Swift API")
     parser.add_argument("--no-daemons", action="store_true", help="run objstore without its daemons")
     parser.add_argument("--only", default=",".join(case.name for case in CASES), help="operations to measure")
@@ -390,12 +398,14 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     is_local = address[0] in ("127.0.0.1", "localhost")
     peer = Server(address, lambda: pids if is_local else [], [options.peer_dir] if options.peer_dir else [])
     folder = options.dir.resolve() if options.keep else Path(tempfile.mkdtemp(prefix="beside-", dir=options.dir))
-    cluster, folders = own_cluster(folder, options.drives, options.engine)
+    cluster, folders = own_cluster(folder, options.drives, options.engine, options.erasure)
     try:
         cluster.start(*(["--no-daemons"] if options.no_daemons else []))
         server = Server(cluster.address, lambda: [cluster.supervisor_pid, *cluster.pids()], folders)
         own = swift(server, cluster) if options.swift else s3(server, USER, cluster.key(USER))
         cases = [case for case in CASES if case.name in options.only.split(",")]
+        if options.erasure:
+            cases = [replace(case, wanted={CPU: ERASURE_LARGE_TARGET}) if case.size else case for case in cases]
         for line in compare(cases, [s3(peer, options.user, options.key), own], options):
             print(line, file=stdout, flush=True)
         if options.profile:
