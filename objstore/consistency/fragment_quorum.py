@@ -1,8 +1,8 @@
 """The version of an erasure-coded object that a quorum read returns, and the repairs that it needs first. Pure.
 
 A PUT first prepares its fragments beside the older version. Only when W = k + 1 slots have them does it commit, and a
-commit drops the older version. A read hears at least k slots, each of which names all its versions. It takes the newest
-that is not ruled out:
+commit drops the older version. A read hears a majority of the slots, or k if no more respond. Each names all its
+versions, and the read takes the newest that is not ruled out:
 
     a committed version           It is returned, even if only one member has committed it.
     a prepared version            It is ruled out if its holders and the silent slots together are fewer than W, for it
@@ -59,7 +59,7 @@ class FragmentQuorum:
         self._slots = slots
         self._data_count = scheme.data_fragments
         self._write_quorum = fragment_write_quorum(scheme)
-        self._read_quorum = fragment_read_quorum(scheme)
+        self._scheme = scheme
         self._versions: dict[int, FragmentVersions] = {}
         self._in_sync: Set[int] = set()
         self._excused: set[int] = set()
@@ -90,7 +90,8 @@ class FragmentQuorum:
         is_thorough: The read prepares a write. It also rolls forward every version that could ever be rolled forward,
         and leaves the object committed on W slots.
         """
-        if not self._is_complete and len(self._slots.touched(self._in_sync)) < self._read_quorum:
+        needed = fragment_read_quorum(self._scheme, is_last_resort=is_final)
+        if not self._is_complete and len(self._slots.touched(self._in_sync)) < needed:
             return None
         newest = self.newest
         for timestamp in self._prepared_after(newest.data):

@@ -47,6 +47,9 @@ def fragment_write_quorum(scheme: ErasureScheme) -> int:
     return max(scheme.data_fragments + 1, majority(scheme.fragment_count))
 
 
-def fragment_read_quorum(scheme: ErasureScheme) -> int:
-    """Returns the number of drives that a strong read must hear: enough to decode, and one of every majority."""
-    return max(scheme.data_fragments, quorum_size(scheme.fragment_count))
+def fragment_read_quorum(scheme: ErasureScheme, *, is_last_resort: bool = True) -> int:
+    """Returns the number of drives that a strong read must hear: enough to decode, and one of every majority.
+
+    is_last_resort: No further drive responds. Otherwise the read hears a majority, so that any two reads share a drive.
+    """
+    return max(scheme.data_fragments, required_replicas(scheme.fragment_count, is_strong=not is_last_resort))

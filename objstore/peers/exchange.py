@@ -67,19 +67,37 @@ def _device_prefix(device: str) -> str:
     return f"/{quote(device)}"
 
 
+class LocalFile(Protocol):
+    """An open file on this node (peers/local/open_archive.py)."""
+
+    @property
+    def fd(self) -> int: ...
+
+    def read_cached(self, buffer: memoryview, offset: int) -> bool:
+        """Fills the buffer. Returns False if that fails or would wait for the drive."""
+
+    def close(self) -> None: ...
+
+
 @dataclass(slots=True)
 class LocalResponse:
-    """A complete response from a local read. It has the methods of a Connection that are used after the head."""
+    """A complete response from a local read. It has the methods of a Connection that are used after the head.
+
+    file: Takes the place of the body in the response of LocalReader.archives() for a large archive.
+    """
 
     head: ResponseHead
     body: bytes
+    file: LocalFile | None = None
 
     def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
         return self.body
 
     def release(self) -> None: ...
 
-    def close(self) -> None: ...
+    def close(self) -> None:
+        if self.file is not None:
+            self.file.close()
 
     def abort(self) -> None: ...
 
@@ -96,6 +114,11 @@ class LocalReader(Protocol):
         self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
     ) -> tuple[ReplicaLocation, LocalResponse] | None:
         """Returns one replica's response, if `count` of these replicas are known to have the same version."""
+
+    def archives(
+        self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
+    ) -> list[LocalResponse] | None:
+        """Returns the responses of the first `count` drives to the request, and of the others to TIMES, or None."""
 
 
 @dataclass(frozen=True, slots=True)

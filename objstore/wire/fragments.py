@@ -68,6 +68,8 @@ INDEX_MAX = 255
 """A code over bytes has at most 256 fragments."""
 _POSTED, _DELETED = "meta", "ts"
 _NO_INDEX = "-"
+_COMMITTED_INDEX = re.compile(r"#\d+#d")
+_SETTLED = re.compile(rf"[^#,]+#(,[^#,]+#{_POSTED})?\Z")
 _MD5 = re.compile(r"[0-9a-f]{32}\Z")
 
 
@@ -194,6 +196,12 @@ class Preference(NamedTuple):
 def lists_prepared(headers: Mapping[str, str]) -> bool:
     """Returns whether the X-Objstore-Versions of a response names a prepared fragment."""
     return any(item.count("#") == 1 and item[-1].isdigit() for item in headers.get(VERSIONS, "").split(","))
+
+
+def are_settled(responses: Sequence[Mapping[str, str]]) -> bool:
+    """Returns whether all responses list the same committed version with the same POST, and nothing else."""
+    listed = {_COMMITTED_INDEX.sub("#", headers.get(VERSIONS, ""), 1) for headers in responses}
+    return len(listed) == 1 and _SETTLED.match(listed.pop()) is not None
 
 
 def preferences_header(preferences: Iterable[Preference]) -> tuple[str, str]:

@@ -6,6 +6,9 @@ would give. No request is written, parsed or routed, and no other process is wok
 All other reads go to the server: large bodies, conditions and ranges, objects that expire or do not exist, copies that
 look damaged or are stale, policies whose engine has no CachedReader (storage/engine.py), files that are not in memory,
 and drives that are slow (reading_thread.py).
+
+The fragments of an erasure-coded object verify themselves, so a large archive is returned as an open file. The proxy
+reads what the kernel has cached of it, and requests the rest from the server.
 """
 
 from __future__ import annotations
@@ -30,11 +33,13 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import HTML
 from objstore.peers.exchange import BackendRequest, LocalResponse
 from objstore.peers.local.drive import LocalDrive
+from objstore.peers.local.open_archive import OpenArchive
 from objstore.peers.local.reading_thread import ReadingThread, Step
 from objstore.peers.local.response_cache import DirectoryToken, LocalResponseCache
 from objstore.ring.identity.drive_guard import DriveGuard
 from objstore.ring.identity.places import LivePlaces
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime import green
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.clock import SystemClock
 from objstore.runtime.disk.cached_fs import CachedFs
@@ -56,8 +61,9 @@ from objstore.storage.engine import (
 )
 from objstore.storage.engines import local_readers_for
 from objstore.storage.replicas import DamagedObject, NameMismatch
-from objstore.storage.resolve import LiveSet
+from objstore.storage.resolve import LiveSet, versions_of
 from objstore.wire.consistency.times import TIMES
+from objstore.wire.fragments import PREFERENCES
 from objstore.wire.identity import cluster_id
 from objstore.wire.object_read import CHANGED, DURABLE, WRITTEN, add_timestamps
 from objstore.wire.request import POLICY_INDEX
@@ -65,7 +71,9 @@ from objstore.wire.request import POLICY_INDEX
 BODY_BYTES_AT_MOST = 1 << 16
 _SERVER = "object-server"
 _READS = frozenset({"GET", "HEAD", TIMES})
-_CONDITIONS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range"})
+_CONDITIONS = frozenset(
+    {"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range", PREFERENCES}
+)
 _DELETE_AT = "x-delete-at"
 _timestamps_of = itemgetter(WRITTEN, CHANGED)
 
@@ -96,6 +104,7 @@ class LocalObjects:
         self._readers = local_readers_for(policies or Policies.single(), GreenFs())
         self._recent = LocalResponseCache()
         self._thread = ReadingThread()
+        self._closer = green.ThreadPool(1)
         self._declined: BackendRequest | None = None
 
     @classmethod
@@ -144,8 +153,19 @@ class LocalObjects:
                 return None
         return here[0], responses[0]
 
-    def _responses(self, nodes: Sequence[ReplicaLocation], request: BackendRequest) -> list[LocalResponse] | None:
-        """Returns the first replica's response to the request and the others' to TIMES, or None if one is lacking."""
+    def archives(
+        self, nodes: Sequence[ReplicaLocation], count: int, request: BackendRequest
+    ) -> list[LocalResponse] | None:
+        """Returns the responses of the first `count` drives to the request, and of the others to TIMES, or None.
+
+        The caller must close the files of large archives.
+        """
+        return self._responses(nodes, request, count, opens_files=True)
+
+    def _responses(
+        self, nodes: Sequence[ReplicaLocation], request: BackendRequest, count: int = 1, opens_files: bool = False
+    ) -> list[LocalResponse] | None:
+        """Returns `count` replicas' responses to the request and the others' to TIMES, or None if one is lacking."""
         policy_index = _policy_of_plain(request)
         if policy_index is None or policy_index not in self._readers:
             return None
@@ -154,7 +174,7 @@ class LocalObjects:
             cached: list[LocalResponse] = []
             steps: list[Step[_Found]] = []
             method = request.method
-            for node in nodes:
+            for position, node in enumerate(nodes, 1):
                 device = node.device
                 key = device.ip, device.port, device.device, policy_index
                 drive = self._local.get(key) or self._local.setdefault(key, self._new_drive(node, policy_index))
@@ -162,16 +182,17 @@ class LocalObjects:
                 if not steps and drive.reader.has_directories and (found := self._cached(drive, address, method)):
                     cached.append(found)
                 else:
-                    steps.append((drive.gate, partial(self._read_checked, drive, address, method)))
-                method = TIMES
+                    steps.append((drive.gate, partial(self._read_checked, drive, address, method, opens_files)))
+                if position == count:
+                    method = TIMES
         except (OSError, DomainError):
             return None
         read = self._thread.read(steps) if steps else []
         if read is None:
             return None
         for response, directory, token in read:
-            if directory is not None and token is not None:
-                self._recent.keep(directory, TIMES if cached else request.method, token, response)
+            if directory is not None and token is not None and response.file is None:
+                self._recent.keep(directory, TIMES if len(cached) >= count else request.method, token, response)
             cached.append(response)
         return cached
 
@@ -186,7 +207,9 @@ class LocalObjects:
             return None
         return self._recent.find(directory, method, drive.change_token(directory))
 
-    def _read_checked(self, drive: LocalDrive, address: ObjectAddress, method: str) -> _Found | None:
+    def _read_checked(
+        self, drive: LocalDrive, address: ObjectAddress, method: str, opens_files: bool = False
+    ) -> _Found | None:
         """Runs in the thread. Returns None if the drive is stale, or if only its server can respond."""
         reader, token = drive.reader, None
         try:
@@ -196,19 +219,24 @@ class LocalObjects:
             generation, directory = reader.generation, reader.directory(address) if reader.has_directories else None
             if directory is not None and not self._recent.is_stable(token := drive.change_token(directory)):
                 token = None
-            response = self._read(reader, address, method)
+            response = self._read(reader, address, method, opens_files and drive.gate.is_local)
             if response is None or (reader.generation != generation and not drive.is_in_sync(address.partition)):
                 return None
         except (OSError, DomainError, DamagedObject, NameMismatch):
             return None  # The error must end here: its traceback may hold open files, which the hub must not close.
         return response, directory, token
 
-    def _read(self, reader: CachedReader, address: ObjectAddress, method: str) -> LocalResponse | None:
+    def _read(
+        self, reader: CachedReader, address: ObjectAddress, method: str, opens_files: bool
+    ) -> LocalResponse | None:
         if method == TIMES:
             return _times(reader.live(address))
         stored = reader.open(address)
         if isinstance(stored, Absent):
             return None
+        if opens_files and method == "GET" and stored.size > BODY_BYTES_AT_MOST and (found := _found(stored, False)):
+            head = ResponseHead(HTTPStatus.OK, "", found.head.headers, stored.size, False, True)
+            return LocalResponse(head, b"", OpenArchive(stored.body, self._closer))
         try:
             return _found(stored, method == "GET")
         finally:
@@ -226,6 +254,8 @@ def _times(live: LiveSet) -> LocalResponse | None:
         return None
     written = live.data.timestamp.internal
     headers = {CHANGED: written if live.meta is None else live.meta.timestamp.internal, WRITTEN: written}
+    if live.fragments:
+        headers |= versions_of(live).headers()
     return LocalResponse(ResponseHead(HTTPStatus.OK, "", headers, 0, False, True), b"")
 
 

@@ -2,29 +2,40 @@
 
 A quorum read chooses the version (read/fragment_quorum_read.py). The servers know only their archives, so the proxy
 evaluates the conditions and ranges itself. It requests the fragments that it will probably need together with the
-versions, so that a read usually takes one request to each of k servers.
+versions, so that a read usually takes one request to each of k servers. It takes none if enough drives are on this
+node (peers/local/objects.py).
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 
+from objstore.consistency.quorum import fragment_read_quorum
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
 from objstore.core.http.ranges import ByteSpan
 from objstore.erasure.layout import archive_range
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import SMALL_BODY_BYTES, BackendRequest
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRequest
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.read.decoded_body import DecodedBody
-from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead
+from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead, fragment_order
 from objstore.proxy.read.fragment_sources import FragmentSources, StoredVersion
 from objstore.proxy.read.object_body import BodyLost
 from objstore.proxy.services import RingLocation, Services
+from objstore.ring.model import ReplicaLocation
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
-from objstore.wire.fragments import FRAGMENTS, FragmentVersions, Preference, is_fragment_header, preferences_header
+from objstore.wire.fragments import (
+    FRAGMENTS,
+    FragmentVersions,
+    Preference,
+    are_settled,
+    is_fragment_header,
+    preferences_header,
+)
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import (
     CHANGED,
@@ -73,6 +84,8 @@ class ErasureReader:
         header = {key.lower(): value for key, value in request.headers}.get
         plain = request._replace(headers=[item for item in request.headers if item[0].lower() not in _EVALUATED_HERE])
         is_strong, failed = is_agreed or self._place.settings.is_strong, None
+        if not is_thorough and (result := self._read_locally(plain, header, name)) is not None:
+            return result
         for _ in range(_ATTEMPTS):
             read = FragmentQuorumRead(self._services, self._place, self._first(plain, header), self._use_replication)
             try:
@@ -88,6 +101,29 @@ class ErasureReader:
             finally:
                 read.close()
         return _UNAVAILABLE
+
+    def _read_locally(self, plain: BackendRequest, header: Header, name: str) -> ObjectReadResult | None:
+        """Returns the response if enough of this node's drives have the same version, and nothing that is prepared."""
+        services, place, finder = self._services, self._place, self._services.caller.finder
+        if finder is None or self._use_replication or place.partition in place.ring.moves:
+            return None
+        wanted = fragment_read_quorum(place.erasure, is_last_resort=False)
+        nodes = [node for node in place.primaries if finder.has(node) and not services.errors.is_limited(node)][:wanted]
+        count = place.erasure.data_fragments if plain.method == "GET" else 1
+        responses = finder.archives(nodes, count, plain) if len(nodes) == wanted else None
+        if responses is None:
+            return None
+        exchanges = [BackendExchange(node, slot=0, interim=False) for node in nodes[:count]]
+        for exchange, response in zip(exchanges, responses, strict=False):
+            exchange.complete_locally(plain, response)
+        try:
+            if not are_settled([response.head.headers for response in responses]):
+                return None
+            others = partial(fragment_order, services, place)
+            return self._found(responses[0].head, exchanges, others, plain, header, name)
+        finally:
+            for exchange in exchanges:
+                exchange.connection.close()
 
     def _first(self, plain: BackendRequest, header: Header) -> BackendRequest:
         """Returns the request that opens the fragments for the first range, or a HEAD if that depends on the size."""
@@ -111,6 +147,27 @@ class ErasureReader:
             return None if times.is_known else ObjectReadResult(HTTPStatus.NOT_FOUND, {})
         if head.status == HTTPStatus.NOT_FOUND:
             return ObjectReadResult(HTTPStatus.NOT_FOUND, not_found_headers(times.touched))  # The object has expired.
+        exchanges = list(read.responses.values())
+        read.responses.clear()
+        try:
+            return self._found(head, exchanges, partial(read.holders_first, times.data), plain, header, name)
+        finally:
+            read.responses.update(enumerate(exchanges))
+
+    def _found(
+        self,
+        head: ResponseHead,
+        exchanges: list[BackendExchange],
+        nodes: Callable[[], Sequence[ReplicaLocation]],
+        plain: BackendRequest,
+        header: Header,
+        name: str,
+    ) -> ObjectReadResult | None:
+        """Returns the response for the version that `head` describes, or None if its fragments are unavailable.
+
+        exchanges: The responses that may have fragments. They are removed from the list if they are taken over.
+        nodes: As in FragmentSources.
+        """
         version = StoredVersion.of(head.headers)
         if version is None:
             return None
@@ -119,10 +176,9 @@ class ErasureReader:
         if isinstance(found, ObjectReadResult):
             return found
         status, parts = found
-        useful = sorted(read.nodes, key=lambda node: _lacks(read.versions.get(node.index or 0), version))
-        sources = FragmentSources(self._services, self._place, plain, self._use_replication, version, useful)
-        while read.responses:
-            sources.adopt(read.responses.popitem()[1])
+        sources = FragmentSources(self._services, self._place, plain, self._use_replication, version, nodes)
+        while exchanges:
+            sources.adopt(exchanges.pop())
         body = _opened(DecodedBody(sources, version.layout, parts, name), headers)
         return None if body is None else ObjectReadResult(status, headers, body)
 
@@ -160,10 +216,6 @@ class ErasureReader:
 
 def _has(versions: FragmentVersions, times: ReplicaTimes) -> bool:
     return bool(versions.indexes(times.data)) and max(times.data, versions.posted or times.data) == times.touched
-
-
-def _lacks(versions: FragmentVersions | None, version: StoredVersion) -> bool:
-    return versions is not None and not versions.indexes(version.timestamp)
 
 
 def _describes(head: ResponseHead, times: ReplicaTimes) -> bool:

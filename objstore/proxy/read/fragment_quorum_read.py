@@ -1,9 +1,9 @@
 """Finds the version of an erasure-coded object that a read returns, and repairs it first where necessary.
 
-The proxy sends its request to k members, preferably those with the data fragments. Usually they all have the same
-committed version, and their responses are the fragments that the read needs. Otherwise the proxy queries the other
-members, and carries out the steps that consistency/fragment_quorum.py requires. Without strong consistency, it takes
-the newest committed version that it hears of, and repairs nothing.
+The proxy sends its request to k members, preferably those with the data fragments, and TIMES to as many others as
+complete a majority. Usually they all have the same committed version, and the responses are the fragments that the read
+needs. Otherwise the proxy queries the other members, and carries out the steps that consistency/fragment_quorum.py
+requires. Without strong consistency, it takes the newest committed version that it hears of, and repairs nothing.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ from collections.abc import Iterator
 from objstore.consistency.fragment_quorum import CommitStep, FragmentQuorum, PushStep
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.quorum import fragment_read_quorum
+from objstore.core.timestamp import Timestamp
 from objstore.http.client.api import BadResponse
+from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, BackendRequest
 from objstore.proxy.read.fragment_repair import FragmentRepair
 from objstore.proxy.services import RingLocation, Services
@@ -60,11 +62,18 @@ class FragmentQuorumRead:
         """Returns the version to read, or None if too few members respond. For is_thorough, see FragmentQuorum."""
         calls, scheme = self._calls, self._place.erasure
         full_count = scheme.data_fragments if calls.request.method == "GET" else 1
-        for position in range(len(self.nodes) if asks_all else fragment_read_quorum(scheme)):
+        for position in range(
+            len(self.nodes) if asks_all else fragment_read_quorum(scheme, is_last_resort=not is_strong)
+        ):
             calls.send_next(calls.request if position < full_count else calls.how_new)
         if asks_all:
             self._collect()
         return self._agreed(is_thorough) if is_strong else self._newest()
+
+    def holders_first(self, timestamp: Timestamp) -> list[ReplicaLocation]:
+        """Returns the members in read order, except that those which lack a version come last."""
+        lacking = {member for member, versions in self.versions.items() if not versions.indexes(timestamp)}
+        return sorted(self.nodes, key=lambda node: node.index in lacking)
 
     def close(self) -> None:
         self._calls.close()
@@ -104,12 +113,20 @@ class FragmentQuorumRead:
             decision = quorum.decide(is_final=False, is_thorough=is_thorough)
             if isinstance(decision, ReplicaTimes | CommitStep):
                 return decision
+            if not is_thorough and self._are_others_failing():
+                # The read need not wait for servers that have already timed out for other requests.
+                if isinstance(decision := quorum.decide(is_final=True), ReplicaTimes):
+                    return decision
             if not calls.active and not calls.send_next(calls.how_new):
                 return quorum.decide(is_final=True, is_thorough=is_thorough)
 
+    def _are_others_failing(self) -> bool:
+        others = [node for node in self.nodes if node.index not in self.versions]
+        return all(map(self._services.faults.is_silent, others))
+
     def _newest(self) -> ReplicaTimes | None:
         """Returns the newest version among the first k responses, or among all if those know no version."""
-        calls, needed = self._calls, fragment_read_quorum(self._place.erasure)
+        calls, needed = self._calls, fragment_read_quorum(self._place.erasure, is_last_resort=True)
         while len(self.versions) < needed or not self._quorum.newest.is_known:
             if not calls.active and not calls.send_next(calls.how_new):
                 break
@@ -132,7 +149,10 @@ class FragmentQuorumRead:
         head = exchange.head
         try:
             versions = None if head is None else FragmentVersions.of(head.status, head.headers)
+            if head is not None and head.status == HTTPStatus.OK and not (versions and versions.fragments):
+                raise ValueError("the response lists no fragments; the server's policy is not erasure-coded")
         except ValueError as error:
+            exchange.discard()
             exchange.fail(BadResponse(str(error)))
         if not calls.check_response(exchange):
             self._lose(member)

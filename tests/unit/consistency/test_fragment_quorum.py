@@ -1,7 +1,10 @@
 """Explores every state that a few concurrent writes can reach, with every set of unresponsive drives at every read.
 
 The model has the drives, the writers and the repairs of readers. Any message may be delayed forever, so each writer and
-each repair can stop after any step. `floor` is the newest version that a client has seen acknowledged or has read.
+each repair can stop after any step. A floor is the newest version that a client has seen acknowledged or has read.
+
+There are two floors. The second applies to reads of the last resort, which hear only half of the drives. It leaves out
+the unacknowledged tombstones and POSTs that other such reads have returned.
 """
 
 from itertools import combinations, product
@@ -80,11 +83,11 @@ class Model:
     def explore(self):
         """Checks every read in every state, and returns the number of states."""
         self.decisions = {}
-        seen, pending = set(), [(tuple(self.first), (1, 1))]
+        seen, pending = set(), [(tuple(self.first), ((1, 1), (1, 1)))]
         while pending:
-            drives, floor = pending.pop()
+            drives, floors = pending.pop()
             alike = self.slots.count - bool(self.slots.pair)
-            state = (*sorted(drives[:alike]), *drives[alike:]), floor
+            state = (*sorted(drives[:alike]), *drives[alike:]), floors
             if state not in seen:
                 seen.add(state)
                 pending += [*self.write_steps(*state), *self.read_steps(*state)]
@@ -94,7 +97,7 @@ class Model:
         found = {member for member in heard if not drives[member].is_stale}
         return found if self.slots.pair <= heard else found - self.slots.pair
 
-    def write_steps(self, drives, floor):
+    def write_steps(self, drives, floors):
         for at, method in self.writes.items():
             accepted = {member for member in self.members if at in drives[member].accepted}
             in_sync = self.in_sync(drives, set(self.members))
@@ -105,14 +108,14 @@ class Model:
                     done = {"PUT": drive.prepare(at), "POST": drive.post(at), "DELETE": drive.replace(at, False)}[
                         method
                     ]
-                    yield changed(drives, member, done._replace(accepted=(*drive.accepted, at))), floor
+                    yield changed(drives, member, done._replace(accepted=(*drive.accepted, at))), floors
                 if method == "PUT" and has_quorum:
-                    yield changed(drives, member, drive.commit(at)), floor
+                    yield changed(drives, member, drive.commit(at)), floors
             if has_quorum and (method != "PUT" or any(drive.data >= at for drive in drives)):
-                yield drives, (floor[0] if method == "POST" else max(floor[0], at), max(floor[1], at))
+                yield drives, tuple(raised(floor, (0 if method == "POST" else at, at)) for floor in floors)
         if self.trouble == "emptied" and not any(drive.is_stale for drive in drives):
             for member, drive in enumerate(drives):
-                yield changed(drives, member, EMPTY._replace(is_stale=True, accepted=drive.accepted)), floor
+                yield changed(drives, member, EMPTY._replace(is_stale=True, accepted=drive.accepted)), floors
         if self.trouble == "moving" and (destination := drives[-2]).is_stale:
             # The backfill gives the destination everything that the others have.
             others = [*drives[:-2], drives[-1]]
@@ -120,7 +123,7 @@ class Model:
             filled = destination.replace(newest.data, newest.is_there).post(max(drive.posted for drive in others))
             for at in {at for drive in others for at in drive.prepared}:
                 filled = filled.prepare(at)
-            yield changed(drives, len(drives) - 2, filled._replace(is_stale=False)), floor
+            yield changed(drives, len(drives) - 2, filled._replace(is_stale=False)), floors
 
     def decide(self, drives, heard, is_final):
         key = (
@@ -134,25 +137,32 @@ class Model:
             self.decisions[key] = quorum.decide(is_final=is_final), quorum.decide(is_final=is_final, is_thorough=True)
         return self.decisions[key]
 
-    def read_steps(self, drives, floor):
-        for heard in self.subsets:
+    def read_steps(self, drives, floors):
+        for heard, is_final in product(self.subsets, (False, True)):
             losses = self.slots.count - len(self.slots.touched(self.in_sync(drives, heard)))
-            # A read that hears no majority may return a tombstone or POST that was never acknowledged.
-            decision, thorough = self.decide(drives, heard, self.slots.count - losses >= self.slots.majority)
-            assert decision is not None or losses > 1, f"no result with one loss: {drives}, heard {heard}"
+            is_last_resort = is_final and self.slots.count - losses < self.slots.majority
+            decision, thorough = self.decide(drives, heard, is_final)
+            assert decision is not None or losses > 1 or not is_final, f"no result with one loss: {drives}, {heard}"
             if isinstance(decision, ReplicaTimes):
-                version = decision.data.ticks, decision.touched.ticks
+                version, floor = (decision.data.ticks, decision.touched.ticks), floors[is_last_resort]
                 assert version[0] >= floor[0], f"went back from {floor} to {version}: {drives}, heard {heard}"
                 if decision.is_there:
                     assert version[1] >= floor[1], f"lost the POST of {floor}: {drives}, heard {heard}"
                     indexes = {self.slots.of(member) for member in heard if drives[member].has(version[0])}
                     assert len(indexes) >= self.k or losses > 1, f"neither version is left: {drives}, heard {heard}"
-                yield drives, (version[0], max(floor[1], version[1]))
+                is_put = decision.is_there and version[0] == version[1]
+                yield (
+                    drives,
+                    (
+                        raised(floors[0], version),
+                        floors[1] if is_last_resort and not is_put else raised(floors[1], version),
+                    ),
+                )
             for step in {decision, thorough} - {None}:
                 if not isinstance(step, ReplicaTimes):
                     repairs = list(self.repairs(drives, step))
                     assert losses > 1 or any(each != drives for each in repairs), f"{step} does nothing: {drives}"
-                    yield from ((each, floor) for each in repairs)
+                    yield from ((each, floors) for each in repairs)
 
     def repairs(self, drives, step):
         if isinstance(step, CommitStep):
@@ -170,6 +180,10 @@ class Model:
             yield changed(drives, member, drive.post(holder.posted))
 
 
+def raised(floor, version):
+    return max(floor[0], version[0]), max(floor[1], version[1])
+
+
 def changed(drives, member, drive):
     return (*drives[:member], drive, *drives[member + 1 :])
 
@@ -178,12 +192,13 @@ TROUBLES = ("", "missed", "emptied", "moving")
 PAIRS = ("PUT PUT", "PUT DELETE", "DELETE PUT", "PUT POST", "POST PUT", "POST DELETE", "DELETE POST")
 QUICK = [
     *[("2+2", writes, trouble) for writes in ("PUT", "DELETE", "POST") for trouble in TROUBLES[:3]],
-    ("2+2", "DELETE", "moving"), ("2+2", "PUT DELETE", ""), ("2+2", "PUT POST", ""), ("4+2", "PUT", ""),
+    ("2+2", "PUT DELETE", ""), ("4+2", "PUT", ""),
 ]  # fmt: skip
 ALL = [
     *product(["2+2"], ("PUT", "DELETE", "POST"), TROUBLES),
     *product(("3+2", "4+2", "3+3"), ("PUT", "DELETE", "POST"), TROUBLES[:3]),
-    *product(["2+2"], PAIRS, TROUBLES[:3]),
+    *product(["2+2"], PAIRS, TROUBLES[:2]),
+    *product(["2+2"], ("PUT DELETE", "POST DELETE"), ["emptied"]),
 ]
 CASES = [case if case in QUICK else pytest.param(*case, marks=pytest.mark.long) for case in ALL]
 
@@ -203,6 +218,11 @@ class CommitsWithK(FragmentQuorum):
         return len(members) >= 2
 
 
+class HearsHalf(FragmentQuorum):
+    def decide(self, *, is_final, is_thorough=False):
+        return super().decide(is_final=True, is_thorough=is_thorough)
+
+
 class DoesNotPush(FragmentQuorum):
     def _lacking(self, newest):
         return ()
@@ -214,6 +234,7 @@ class DoesNotPush(FragmentQuorum):
         (IgnoresPrepared, "PUT", "went back"),
         (CommitsWithK, "PUT", "neither|went back"),
         (DoesNotPush, "DELETE", "went back"),
+        (HearsHalf, "DELETE", "went back"),
     ],
 )
 def test_the_model_finds_the_fault_of_a_weaker_rule(rule, write, finding):

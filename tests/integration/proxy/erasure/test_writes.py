@@ -107,6 +107,13 @@ def test_an_interrupted_post_or_delete_stays_once_it_has_been_read(site, method)
         assert (answer.status, answer.headers.get("x-object-meta-a")) == expected
 
 
+def test_a_delete_that_was_read_with_two_servers_away_stays_when_they_return(site):
+    site.put(OLD)
+    with site.away(0, 1):
+        assert (site.proxy.delete(site.path).status, site.get().status) == (503, 404)
+    assert site.get().status == 404
+
+
 def test_a_post_commits_an_object_that_is_only_prepared(site):
     site.interrupted_put(NEW, prepared=(0, 1, 2, 3), committed=(0,))
     assert site.proxy.post(site.path, {"x-object-meta-a": "b"}).status == 202
