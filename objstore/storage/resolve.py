@@ -173,12 +173,17 @@ def resolve(names: Iterable[str]) -> LiveSet:
 def _lone_data(name: str) -> LiveSet:
     """Resolves a single .data file. This is cached, because it is the usual case and hot objects are read often."""
     kind, file = _parse(name)
+    if kind == _FRAGMENT and file is not None:
+        return LiveSet(file if is_marked_committed(name) else None, None, None, None, (), (), (file,))
     return LiveSet(file, None, None, None, (), ()) if kind == DATA else _resolve((name,))
 
 
 @lru_cache(maxsize=1024)
 def _with_marker(names: tuple[str, str]) -> LiveSet:
     """Resolves a fragment and its commit marker, which is the usual case on a packed, erasure-coded policy."""
+    (kind, file), marker = _parse(names[0]), names[1]
+    if kind == _FRAGMENT and file is not None and names[0] == f"{marker[: -len(DURABLE)]}#{file.fragment_index}{DATA}":
+        return LiveSet(file, None, None, None, (), (), (file,), (ObjectFile(marker, file.timestamp),))
     return _resolve(names)
 
 
