@@ -27,7 +27,7 @@ from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
 from objstore.wire.fragments import lists_prepared
 from objstore.wire.object_put import Framing
 
-_PAUSES_S = (0.0, 0.02, 0.1, 0.4)
+_PAUSES_S = (0.0, 0.02, 0.1, 0.4, 1.0, 2.0)
 """The pauses before each check of whether a conflicting write has been committed."""
 
 

@@ -63,7 +63,7 @@ class FragmentUpload(StreamedUpload):
                 raise BodyTooLarge(most)
             if length is not None and size < min(segment_size, length - encoder.size):
                 break
-            self._send(sinks, encoder.encode(bytes(block[:size])), is_chunked=length is None)
+            self._send(sinks, encoder.encode(block[:size]), is_chunked=length is None)
             green.sleep(0)  # A client that sends faster than the proxy encodes would starve all other green threads.
         if sinks.is_enough and length and encoder.size < length:
             raise ClientDisconnected(f"the body ended after {encoder.size} of {length} bytes")
@@ -88,9 +88,10 @@ class FragmentUpload(StreamedUpload):
     def _send(self, sinks: UploadSinks, fragments: Sequence[EncodedFragment], *, is_chunked: bool) -> None:
         def pieces(sink: UploadSink) -> Sequence[Piece]:
             header, payload = fragments[_index_of(sink)]
-            before = self._withheld[sink] + (chunk_head(len(header) + len(payload)) if is_chunked else b"") + header
-            self._withheld[sink] = bytes(payload[-_WITHHELD_BYTES:]) + _CRLF * is_chunked
-            return (before, payload[:-_WITHHELD_BYTES]) if len(payload) > _WITHHELD_BYTES else (before,)
+            head = chunk_head(len(header) + sum(map(len, payload))) if is_chunked else b""
+            before, last = self._withheld[sink] + head + header, payload[-1]
+            self._withheld[sink] = bytes(last[-_WITHHELD_BYTES:]) + _CRLF * is_chunked
+            return [piece for piece in (before, *payload[:-1], last[:-_WITHHELD_BYTES]) if piece]
 
         sinks.push(pieces)
 

@@ -3,7 +3,7 @@
 import hashlib
 import random
 import sys
-from itertools import combinations
+from itertools import combinations, product
 
 import pytest
 
@@ -64,9 +64,18 @@ def test_any_k_archives_restore_the_object_and_the_other_archives(ec_type, unsea
 def test_the_streaming_encoder_gives_the_same_archives_and_their_checksums():
     stored, encoder = Stored(250), Encoder(SCHEME)
     segments = [encoder.encode(stored.body[start : start + 100]) for start in (0, 100, 200)]
-    archives = [b"".join(b"".join(each) for each in archive) for archive in zip(*segments, strict=True)]
+    archives = [b"".join(map(bytes, archive)) for archive in zip(*segments, strict=True)]
     assert (archives, encoder.etag, encoder.size) == (stored.archives, stored.etag, 250)
     assert encoder.archive_crcs == [crc32c(each) for each in archives]
+
+
+@pytest.mark.parametrize("counts", [(2, 2), (3, 2), (4, 2), (8, 4)], ids=str)
+def test_large_segments_have_exactly_the_payloads_that_the_library_gives(counts):
+    scheme = ErasureScheme(*counts, segment_size=3 << 17)
+    ours, plain = Stored(800_000, scheme), Stored(800_000, scheme, unsealed=range(scheme.fragment_count))
+    for number, index in product(range(3), range(scheme.fragment_count)):
+        assert ours.fragment(number, index)[HEADER_BYTES:] == plain.fragment(number, index)[HEADER_BYTES:]
+    assert ours.rebuild(range(1, counts[0] + 1), 0) == ours.archives[0]
 
 
 def test_the_library_decodes_sealed_fragments_with_all_its_checks():
