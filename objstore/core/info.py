@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from objstore.core.bucket_move import BucketMove
 from objstore.core.http.headers import is_true
 from objstore.core.object_lock import BUCKET_LOCK, VERSIONS_LOCKED
 
@@ -43,6 +44,7 @@ class ContainerInfo:
 
     policy_index: The container's storage policy.
     was_deleted: The container's deletion is newer than its last PUT, and it exists only because objects arrived since.
+    move: The record of its latest move to another policy, which may have ended.
     """
 
     status: int
@@ -58,10 +60,16 @@ class ContainerInfo:
     was_deleted: bool = False
     meta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
     sysmeta: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
+    move: BucketMove | None = None
 
     @property
     def exists(self) -> bool:
         return 200 <= self.status < 300
+
+    @property
+    def is_moving(self) -> bool:
+        """Whether the container's objects are in two policies."""
+        return self.move is not None and self.move.is_running
 
     @property
     def is_sharded(self) -> bool:

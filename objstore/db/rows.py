@@ -13,6 +13,7 @@ from typing import Any
 
 from objstore.core.timestamp import InvalidTimestamp
 from objstore.db.connection import chexor_all
+from objstore.db.container.moved import read_move
 from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_object, merge_objects
 
 MANY = 100
@@ -52,6 +53,9 @@ def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow])
         key = (row.name, row.storage_policy_index)
         stored[key] = row
         row_ids.setdefault(key, []).append((row_id,))
+    if len({index for _, index in chain(incoming, stored)}) > 1 and read_move(connection) is not None:
+        _merge_by_name(connection, rows)
+        return
     replaced: list[tuple[int]] = []
     new: list[ObjectRow] = []
     for key, row in incoming.items():
@@ -64,6 +68,26 @@ def merge_object_rows(connection: sqlite3.Connection, rows: Sequence[ObjectRow])
         connection.executemany(_INSERT_OBJECT, new)
     else:
         _insert_many(connection, new)
+
+
+def merge_policies(connection: sqlite3.Connection, policy_index: int) -> None:
+    """Leaves one row for each name, when a container with misplaced rows is first moved out of this policy."""
+    query = f"SELECT {', '.join(ObjectRow._fields)} FROM object WHERE storage_policy_index != ?"
+    _merge_by_name(connection, [ObjectRow._make(row) for row in connection.execute(query, (policy_index,))])
+
+
+def _merge_by_name(connection: sqlite3.Connection, rows: Sequence[ObjectRow]) -> None:
+    """Merges rows whatever their policies (container/moved.py). A row gets the policy of its newest data."""
+    stored: dict[str, list[tuple[ObjectRow, int]]] = {}
+    for *fields, row_id in _stored(connection, _SELECT_OBJECTS, [row.name for row in rows]):
+        stored.setdefault(fields[0], []).append((ObjectRow(*fields), row_id))
+    merged: dict[str, ObjectRow] = {}
+    for row in chain((row for found in stored.values() for row, _ in found), rows):
+        merged[row.name] = _winner(merged.get(row.name), row) or merged[row.name]
+    changed = [row for name, row in merged.items() if [each for each, _ in stored.get(name, ())] != [row]]
+    replaced = [(row_id,) for row in changed for _, row_id in stored.get(row.name, ())]
+    connection.executemany("DELETE FROM object WHERE ROWID = ?", replaced)
+    connection.executemany(_INSERT_OBJECT, changed)
 
 
 def merge_container_rows(connection: sqlite3.Connection, rows: Sequence[ContainerRow]) -> None:

@@ -15,13 +15,17 @@ database. Every other response also has:
     X-Backend-Objstore-Has-Shards: yes       this replica's state is unsharded, but sharding has begun elsewhere
     X-Backend-Record-Type                    in a listing: object, or shard for ranges
     X-Backend-Record-Storage-Policy-Index    in a listing: the policy of the listed objects
+    X-Backend-Objstore-Policy-Usage          during a move to another policy: index=objects/bytes of each, as in
+                                             0=12/4096 1=3/512
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from objstore.core.bucket_move import MOVE_HEADER, parse_move
 from objstore.core.http.headers import title
 from objstore.core.info import SHARDED_STATES, ContainerInfo
 from objstore.core.timestamp import ZERO, Timestamp, http_date
@@ -36,6 +40,9 @@ SHARDING_STATE = "x-backend-sharding-state"
 HAS_SHARDS = "x-backend-objstore-has-shards"
 _PUT = "x-backend-put-timestamp"
 DELETED = "x-backend-delete-timestamp"
+_POLICY_USAGE = "x-backend-objstore-policy-usage"
+_USAGE_ITEM = re.compile(r"([0-9]{1,18})=([0-9]{1,20})/([0-9]{1,20})")
+_MOVE = MOVE_HEADER.lower()
 RECORD_TYPE = "x-backend-record-type"
 RECORD_POLICY = "x-backend-record-storage-policy-index"
 
@@ -66,6 +73,20 @@ def usage(object_count: int, bytes_used: int) -> dict[str, str]:
     return {"x-container-object-count": str(object_count), "x-container-bytes-used": str(bytes_used)}
 
 
+def policy_usage(counts: Mapping[int, tuple[int, int]]) -> dict[str, str]:
+    """Returns the header for the (objects, bytes) of each policy."""
+    return {_POLICY_USAGE: " ".join(f"{index}={objects}/{size}" for index, (objects, size) in counts.items())}
+
+
+def usage_by_policy(headers: Mapping[str, str]) -> dict[int, tuple[int, int]]:
+    """Returns the (objects, bytes) of each policy in which the container has objects."""
+    if _POLICY_USAGE not in headers:
+        info = decode(0, headers)
+        return {info.policy_index: (info.object_count, info.bytes_used)}
+    found = _USAGE_ITEM.findall(headers[_POLICY_USAGE])
+    return {int(index): (int(objects), int(size)) for index, objects, size in found}
+
+
 def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
     return ContainerInfo(
         status=status,
@@ -81,6 +102,7 @@ def decode(status: int, headers: Mapping[str, str]) -> ContainerInfo:
         was_deleted=was_deleted(headers),
         meta=headers_with_prefix(headers, "x-container-meta-"),
         sysmeta=headers_with_prefix(headers, "x-container-sysmeta-"),
+        move=parse_move(headers.get(_MOVE)),
     )
 
 

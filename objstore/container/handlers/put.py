@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from objstore.container.account_update import account_nodes, is_no_account
 from objstore.container.service import ContainerService
+from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import NotFound
 from objstore.core.names import BackendPath
 from objstore.core.policy import LEGACY_INDEX
@@ -57,6 +58,8 @@ def post(service: ContainerService, request: Request) -> Response:
     if before.is_deleted:
         return plain(HTTPStatus.NOT_FOUND, NO_CONTAINER)
     broker.update_sync_link()
+    if MOVE_HEADER in items:
+        service.note_change(path, broker)  # The account must learn of a new policy.
     return plain(HTTPStatus.NO_CONTENT, headers=newer_timestamp_headers(timestamp, before, items))
 
 

@@ -14,6 +14,7 @@ from objstore.core.http import metadata_headers
 from objstore.core.timestamp import Timestamp, http_date
 from objstore.db import metadata as meta
 from objstore.db.container.broker import SHARDED, SHARDING, UNSHARDED, ContainerStat, ContainerState
+from objstore.db.container.moved import move_in
 from objstore.dbserver.server import digest_headers
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.listing import media_type_of, selection_of
@@ -27,6 +28,7 @@ from objstore.wire.container_info import (
     RECORD_TYPE,
     SHARDING_STATE,
     ContainerTimestamps,
+    policy_usage,
     usage,
 )
 
@@ -64,7 +66,7 @@ def get(service: ContainerService, request: Request) -> Response:
             add_live_headers(headers, state)
         if shard_range.requests_ranges(request.header, state.sharding in (SHARDING, SHARDED)):
             return shard_ranges(request, broker, state, selection, headers)
-        if policy_index is None:
+        if policy_index is None and move_in(info.metadata) is None:
             policy_index = info.storage_policy_index
         if shard_range.wants_rows(request.header):
             return remaining_rows(broker, selection, policy_index, headers)
@@ -75,7 +77,7 @@ def get(service: ContainerService, request: Request) -> Response:
         assert path.container is not None
         body = _body(media_type, path.container, json.loads(body))
     headers[RECORD_TYPE] = "object"
-    headers[RECORD_POLICY] = str(policy_index)
+    headers[RECORD_POLICY] = str(info.storage_policy_index if policy_index is None else policy_index)
     headers["content-type"] = f"{media_type}; charset=utf-8"
     return Response(HTTPStatus.OK if body else HTTPStatus.NO_CONTENT, headers, body)
 
@@ -105,6 +107,8 @@ def add_live_headers(headers: dict[str, str], state: ContainerState) -> None:
     put = _internal(info.put_timestamp)
     headers["x-put-timestamp"] = put[:16]
     headers[SHARDING_STATE] = state.sharding
+    if state.policies is not None:
+        headers |= policy_usage({index: (each.object_count, each.bytes_used) for index, each in state.policies.items()})
     if state.layout and state.sharding == UNSHARDED:
         headers[HAS_SHARDS] = "yes"
     headers["last-modified"] = http_date(Timestamp.parse(put).ceil_seconds)

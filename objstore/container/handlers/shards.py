@@ -32,11 +32,16 @@ def shard_ranges(
 
 
 def remaining_rows(
-    broker: ContainerBroker, selection: Selection, policy_index: int, headers: dict[str, str]
+    broker: ContainerBroker, selection: Selection, policy_index: int | None, headers: dict[str, str]
 ) -> Response:
-    """Returns a 200 with rows and tombstones, which the proxy merges with those of other databases."""
+    """Returns a 200 with rows and tombstones, which the proxy merges with those of other databases.
+
+    policy_index: None selects all policies.
+    """
     body = json.dumps([row._asdict() for row in broker.rows(selection, policy_index)]).encode()
-    headers |= {RECORD_TYPE: shard_range.ROWS, RECORD_POLICY: str(policy_index), "content-type": JSON}
+    headers |= {RECORD_TYPE: shard_range.ROWS, "content-type": JSON}
+    if policy_index is not None:
+        headers[RECORD_POLICY] = str(policy_index)
     return Response(HTTPStatus.OK, headers, body)
 
 

@@ -21,6 +21,7 @@ from objstore.core.hashing import HashSecrets
 from objstore.daemon.context import DaemonContext
 from objstore.db.container import misplaced, shards
 from objstore.db.container.broker import KIND, ContainerBroker, read_info
+from objstore.db.container.moved import move_in
 from objstore.db.database import Database
 from objstore.db.location import Location
 from objstore.db.merge import ObjectRow
@@ -55,8 +56,11 @@ class ContainerReplicationHooks:
     def _queue_misplaced(self, database: Database) -> Sequence[Location]:
         if not database.read(misplaced.has_other_policies, fresh=False):
             return ()
-        if not shards.is_root(database.read(read_info, fresh=False)):
+        info = database.read(read_info, fresh=False)
+        if not shards.is_root(info):
             return ()  # The objects of a shard are stored under the root's name, where the reconciler would not look.
+        if (move := move_in(info.metadata)) is not None and move.is_running:
+            return ()  # The container-mover converts these objects.
         queues: dict[Location, None] = {}
         for _ in range(BATCHES_MAX):
             found = database.read(misplaced.misplaced)

@@ -13,18 +13,20 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from objstore.core.bucket_move import MOVE_HEADER
 from objstore.core.errors import NotFound
 from objstore.core.listing import Selection
 from objstore.core.timestamp import Timestamp
 from objstore.db import listing_row
 from objstore.db import metadata as meta
 from objstore.db.container import schema, shards, sync_links
+from objstore.db.container.moved import move_in
 from objstore.db.database import Database, MissingStat
 from objstore.db.kind import DatabaseKind
 from objstore.db.location import CONTAINERS, epoch_of
 from objstore.db.merge import ObjectRow, merge_objects
 from objstore.db.pending import records
-from objstore.db.rows import merge_object_rows
+from objstore.db.rows import merge_object_rows, merge_policies
 from objstore.db.walk import rows_and_tombstones, walk
 from objstore.wire.shard_range import ShardRange
 
@@ -51,6 +53,7 @@ _LIST_TREE = f"SELECT name, CASE WHEN instr(substr(name, ?), ?) THEN NULL ELSE {
 """Selects only the name of an object in a subdirectory, which saves reading its table row and building its JSON."""
 _ROWS = f"SELECT {', '.join(ObjectRow._fields)} FROM object"
 _OF_POLICY = " AND storage_policy_index = ?"
+_ALL_POLICIES = "SELECT coalesce(sum(object_count), 0), coalesce(sum(bytes_used), 0) FROM policy_stat"
 _HAS_OTHERS = "SELECT 1 FROM policy_stat WHERE object_count > 0 AND storage_policy_index != ?"
 
 
@@ -105,11 +108,13 @@ class ContainerState:
 
     sharding: UNSHARDED, SHARDING, SHARDED or COLLAPSED.
     layout: The result of shards.layout().
+    policies: The counts of each policy while the container is being moved to another one, and otherwise None.
     """
 
     info: ContainerStat
     sharding: str
     layout: str = ""
+    policies: dict[int, ContainerPolicyUsage] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,8 +208,8 @@ class ContainerBroker:
         info = current.info._replace(object_count=old.object_count, bytes_used=old.bytes_used)
         return ContainerState(info, SHARDING, current.layout)
 
-    def listing(self, selection: Selection, policy_index: int) -> bytes:
-        """Returns one page of the rows of a policy, as a JSON list of objects and subdirectories.
+    def listing(self, selection: Selection, policy_index: int | None) -> bytes:
+        """Returns one page of the rows of a policy, or of all for None, as a JSON list of objects and subdirectories.
 
         During sharding, the page comes from the retiring database. Raises NotFound if there is no database.
         """
@@ -213,11 +218,12 @@ class ContainerBroker:
             lambda connection: read_listing(connection, selection, policy_index), path=files[0] if files else None
         )
 
-    def rows(self, selection: Selection, policy_index: int) -> list[ObjectRow]:
+    def rows(self, selection: Selection, policy_index: int | None) -> list[ObjectRow]:
         """Returns the first rows of a selection, including tombstones. During sharding, both files are merged."""
+        where, values = ("", ()) if policy_index is None else (_OF_POLICY, (policy_index,))
 
         def read(connection: sqlite3.Connection) -> list[ObjectRow]:
-            found = rows_and_tombstones(connection, _ROWS, _OF_POLICY, (policy_index,), selection)
+            found = rows_and_tombstones(connection, _ROWS, where, values, selection)
             return [ObjectRow._make(row) for row in found]
 
         retiring = self.database.files()[:-1]
@@ -342,12 +348,14 @@ class ContainerBroker:
             self.database.append([])
 
     def update_sync_link(self) -> None:
-        """Updates the drive's directory of synced containers to match the current metadata (sync_links.py)."""
+        """Updates the drive's links to synced and to moving containers from the current metadata (sync_links.py)."""
         try:
             metadata = self.info(fresh=False).metadata
         except NotFound:
             metadata = ""
         sync_links.update_link(self.database, metadata)
+        if MOVE_HEADER in metadata:
+            sync_links.update_move_link(self.database, metadata)
 
     def reported(self, put: str, delete: str, object_count: int, bytes_used: int) -> None:
         """Records the values that the account has acknowledged. The updater skips the container until they change."""
@@ -396,7 +404,11 @@ def read_info(connection: sqlite3.Connection) -> ContainerStat:
     row = connection.execute(_INFO).fetchone()
     if row is None:
         raise MissingStat
-    return ContainerStat._make(row)
+    info = ContainerStat._make(row)
+    if move_in(info.metadata) is None:
+        return info
+    object_count, bytes_used = connection.execute(_ALL_POLICIES).fetchone()
+    return info._replace(object_count=object_count, bytes_used=bytes_used)
 
 
 def read_totals(connection: sqlite3.Connection) -> ContainerStat:
@@ -408,16 +420,16 @@ def read_totals(connection: sqlite3.Connection) -> ContainerStat:
     return info._replace(object_count=object_count, bytes_used=bytes_used)
 
 
-def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int) -> bytes:
-    """Returns one page of the rows of a policy, as a JSON list."""
-    select, where = _LIST, _OF_POLICY
-    values: list[int | str] = [policy_index]
+def read_listing(connection: sqlite3.Connection, selection: Selection, policy_index: int | None) -> bytes:
+    """Returns one page of the rows of a policy, or of all policies for None, as a JSON list."""
+    select, where = _LIST, "" if policy_index is None else _OF_POLICY
+    values: list[int | str] = [] if policy_index is None else [policy_index]
     # To find subdirectories, walk() needs the name as a column of its own.
     if selection.path is not None:
         select = _LIST_OF_PATH
     elif selection.delimiter:
         select, values = _LIST_TREE, [len(selection.prefix) + 1, selection.delimiter]
-        if connection.execute(_HAS_OTHERS, (policy_index,)).fetchone():
+        if policy_index is not None and connection.execute(_HAS_OTHERS, (policy_index,)).fetchone():
             values.append(policy_index)
         else:
             where = ""  # Without this condition, SQLite reads names from the index alone.
@@ -430,7 +442,8 @@ def _read_state(connection: sqlite3.Connection, epoch: str | None) -> ContainerS
     info = read_totals(connection) if layout else read_info(connection)
     own = None if epoch is None else shards.own_range(connection)
     if own is None or own.epoch != epoch:
-        return ContainerState(info, UNSHARDED, layout)
+        move = move_in(info.metadata)
+        return ContainerState(info, UNSHARDED, layout, read_policies(connection) if move and move.is_running else None)
     if not shards.read_ranges(connection):
         return ContainerState(info, COLLAPSED)
     object_count, bytes_used = shards.usage(connection)
@@ -496,6 +509,23 @@ def update_metadata(
     check(result)
     connection.execute("UPDATE container_info SET metadata = ?", (meta.text_of(result),))
     restart_sync(connection, current, result)
+    follow_move(connection, current, result)
+
+
+def follow_move(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:
+    """Adopts the policy in a new record of a move, whether a request or replication has brought it (moved.py)."""
+    if after.get(MOVE_HEADER) == before.get(MOVE_HEADER):
+        return
+    info = read_info(connection)
+    move = move_in(info.metadata)
+    if move is None:
+        return
+    if not before.get(MOVE_HEADER, [""])[0] and len(read_policies(connection)) > 1:
+        merge_policies(connection, info.storage_policy_index)
+    if move.policy != info.storage_policy_index:
+        set_policy(connection, info, move.policy, info.status_changed_at)
+        # The counts are unchanged, but the account must book them under the new policy.
+        connection.execute("UPDATE container_info SET reported_put_timestamp = '0'")
 
 
 def restart_sync(connection: sqlite3.Connection, before: meta.Metadata, after: meta.Metadata) -> None:

@@ -6,6 +6,8 @@ A link exists while both X-Container-Sync-To and X-Container-Sync-Key are set. L
 can always be recreated. The container server updates a link after every change of the container and after every
 exchange with a replica, so a link that is wrong after a crash or on a full drive is repaired within one replication
 pass. Links are relative, so they stay valid if the drive is mounted elsewhere. See doc/formats/names.md.
+
+The directory moving_containers has the same kind of links to the containers that are being moved to another policy.
 """
 
 from __future__ import annotations
@@ -16,11 +18,13 @@ from collections.abc import Iterator
 from objstore.core.errors import DeviceUnavailable
 from objstore.core.hashing import suffix_of
 from objstore.db import metadata as meta
+from objstore.db.container.moved import move_in
 from objstore.db.database import Database
 from objstore.db.location import CONTAINERS, Location
 from objstore.runtime.disk.fs import Fs
 
 SYNC_CONTAINERS = "sync_containers"
+MOVING_CONTAINERS = "moving_containers"
 
 _NAMES = frozenset({"x-container-sync-to", "x-container-sync-key"})
 _HINT = "x-container-sync-"
@@ -33,10 +37,10 @@ def is_synced(metadata_text: str | None) -> bool:
     return _NAMES <= {name.lower() for name, _ in meta.live(meta.parse(metadata_text))}
 
 
-def link_path(location: Location) -> str:
+def link_path(location: Location, directory: str = SYNC_CONTAINERS) -> str:
     """Returns the path of the link to a container's database."""
     suffix = suffix_of(location.hash)
-    folder = f"{location.device_path}/{SYNC_CONTAINERS}/{location.partition}/{suffix}/{location.hash}"
+    folder = f"{location.device_path}/{directory}/{location.partition}/{suffix}/{location.hash}"
     return f"{folder}/{location.hash}.db"
 
 
@@ -45,27 +49,37 @@ def update_link(database: Database, metadata_text: str | None) -> None:
 
     A failure is only logged, because the change that required the link is already durable.
     """
+    _update(database, SYNC_CONTAINERS, is_synced(metadata_text))
+
+
+def update_move_link(database: Database, metadata_text: str | None) -> None:
+    """Works like update_link() for the link of a container that is being moved."""
+    move = move_in(metadata_text)
+    _update(database, MOVING_CONTAINERS, move is not None and move.is_running)
+
+
+def _update(database: Database, directory: str, is_wanted: bool) -> None:
     location = database.location
     assert location.datadir == CONTAINERS
-    link = link_path(location)
+    link = link_path(location, directory)
     try:
-        target = database.read_in_thread(_target, location, link) if is_synced(metadata_text) else None
+        target = database.read_in_thread(_target, location, link) if is_wanted else None
         if target != database.read_in_thread(_read, link):
             database.shared.threads.run(location.device_path, _change, database.shared.fs, link, target)
     except (OSError, DeviceUnavailable) as error:
         database.shared.logger.warning(
-            "link=%r error=%s: the sync link could not be updated; the replicator will retry", link, error
+            "link=%r error=%s: the link could not be updated; the replicator will retry", link, error
         )
 
 
-def linked(device_path: str) -> Iterator[Location]:
+def linked(device_path: str, directory: str = SYNC_CONTAINERS) -> Iterator[Location]:
     """Yields the containers that have a link, including those without a database, whose link update_link() removes."""
-    root = f"{device_path}/{SYNC_CONTAINERS}"
+    root = f"{device_path}/{directory}"
     for partition in _directories(root):
         for suffix in _directories(f"{root}/{partition}"):
             for hash_hex in _directories(f"{root}/{partition}/{suffix}"):
                 location = Location(device_path, CONTAINERS, partition, hash_hex)
-                if _read(link_path(location)) is not None:
+                if _read(link_path(location, directory)) is not None:
                     yield location
 
 

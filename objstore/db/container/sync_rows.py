@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from objstore.db import metadata as meta
 from objstore.db.container.broker import ContainerStat, read_info
+from objstore.db.container.moved import read_move
 
 SYNC_TO = "x-container-sync-to"
 SYNC_KEY = "x-container-sync-key"
@@ -67,13 +68,14 @@ def sync_state(info: ContainerStat) -> ContainerSyncState | None:
 def rows_after(connection: sqlite3.Connection, after: int, through: int | None, limit: int) -> list[SyncRow]:
     """Returns up to `limit` rows of the container's policy with after < ROWID <= through. None means no upper bound.
 
-    Rows of other policies are left to the reconciler. An object that it moves gets a new row.
+    Rows of other policies are left to the reconciler. An object that it moves gets a new row. In a container that
+    has been moved to another policy, all rows count (moved.py).
     """
     found = connection.execute(
         "SELECT ROWID, name, created_at, deleted, instr(content_type, 'swift_bytes=') FROM object "
-        "WHERE ROWID > ? AND ROWID <= ? AND storage_policy_index = (SELECT storage_policy_index FROM container_info) "
-        "ORDER BY ROWID LIMIT ?",
-        (after, _LAST if through is None else through, limit),
+        "WHERE ROWID > ? AND ROWID <= ? "
+        "AND (? OR storage_policy_index = (SELECT storage_policy_index FROM container_info)) ORDER BY ROWID LIMIT ?",
+        (after, _LAST if through is None else through, read_move(connection) is not None, limit),
     )
     return [SyncRow(row, name, created_at, bool(deleted), bool(size)) for row, name, created_at, deleted, size in found]
 

@@ -19,6 +19,7 @@ from objstore.db.account import broker
 from objstore.db.connection import connect, identity_of, retry_while_busy
 from objstore.db.container import broker as container
 from objstore.db.container import shards
+from objstore.db.container.moved import move_in
 from objstore.db.database import Database, MissingStat
 from objstore.db.location import ACCOUNTS, CONTAINERS
 from objstore.db.merge import ContainerRow, ObjectRow
@@ -44,6 +45,7 @@ def merge_remote_state(connection: sqlite3.Connection, datadir: str, remote: Dat
         connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(merged),))
         if datadir == CONTAINERS:
             container.restart_sync(connection, known, merged)
+            container.follow_move(connection, known, merged)
     if datadir == CONTAINERS:
         _resolve_policy(connection, remote, now)
     if before.hash == remote.hash:
@@ -120,6 +122,7 @@ def merge_database_file(
     connection.execute(f"UPDATE {_STAT[datadir]} SET metadata = ?", (meta.text_of(merged),))
     raise_sync_points(connection, points)
     if datadir == CONTAINERS:
+        container.follow_move(connection, meta.parse(ours.metadata), merged)
         shards.merge_ranges(connection, shards.read_ranges(other, with_deleted=True, with_own=True))
         connection.execute("UPDATE container_info SET x_container_sync_point1 = -1, x_container_sync_point2 = -1")
 
@@ -249,7 +252,7 @@ def _resolve_policy(connection: sqlite3.Connection, remote: DatabaseState, now: 
     if remote.policy_index is None or remote.status_changed_at is None:
         return
     info = container.read_info(connection)
-    if info.storage_policy_index == remote.policy_index:
+    if info.storage_policy_index == remote.policy_index or move_in(info.metadata) is not None:
         return
     ours = PolicyClaim(
         info.storage_policy_index,
