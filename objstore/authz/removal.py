@@ -99,6 +99,8 @@ def _has_been_moved(removal: ObjectRemoval) -> bool:
     """Returns whether the object is in the wrong storage policy, and the right one has it with the same lock."""
     if removal.environ is None or removal.policy_index == removal.container.policy_index:
         return False
+    if removal.container.move is not None:
+        return False  # Either policy can have the current form. A move retires old forms itself (proxy/moves/).
     infos: InfoService = removal.environ[INFO]
     moved = infos.stored_object({**removal.environ, _POLICY_KEY: ""}, *removal.names)
     return is_success(moved.status) and all(

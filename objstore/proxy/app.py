@@ -44,6 +44,7 @@ from objstore.http.wsgi.environ import (
     client_path_of,
 )
 from objstore.http.wsgi.events import EVENTS
+from objstore.http.wsgi.moves import MOVES
 from objstore.http.wsgi.readiness import READINESS
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page, response_for_error
@@ -66,6 +67,10 @@ from objstore.proxy.headers import ignore_owner_headers
 from objstore.proxy.identities.service import StoredIdentities
 from objstore.proxy.info_cache import InfoCache
 from objstore.proxy.missing_filters import MissingFilters
+from objstore.proxy.mover.api import BUCKET_MOVE, MoveRequests
+from objstore.proxy.mover.conversion import ObjectConverter
+from objstore.proxy.mover.service import ProxyMoves
+from objstore.proxy.moves.records import MoveRecords
 from objstore.proxy.readiness.service import ClusterReadiness
 from objstore.proxy.responses import without_error_body
 from objstore.proxy.routing import METHODS, SERVER_PATHS, RoutingFailure, route
@@ -105,6 +110,10 @@ class ProxyApp:
         container_deletions = ContainerDeletions(self.infos, container_writes)
         containers = ContainerHandlers(services, self.infos, accounts, container_writes, container_deletions)
         reads = ObjectReads(services, self.infos)
+        records = MoveRecords(self.infos, container_writes)
+        self._moves = ProxyMoves(records, ObjectConverter(services, self.infos, container_deletions))
+        self._move_requests = MoveRequests(self.infos, records)
+        self._post_metadata = containers.post
         writes = ObjectWrites(services, self.infos, container_deletions)
         self._accounts: dict[str, Handler] = {
             "GET": accounts.read,
@@ -120,7 +129,7 @@ class ProxyApp:
             "GET": self._get_container,
             "HEAD": containers.read,
             "PUT": containers.put,
-            "POST": containers.post,
+            "POST": self._post_container,
             "DELETE": containers.delete,
         }
         self._objects: dict[str, Handler] = {
@@ -238,6 +247,7 @@ class ProxyApp:
         if denied_hosts and environ.get("HTTP_HOST", "").rsplit(":", 1)[0] in denied_hosts:
             return page(HTTPStatus.FORBIDDEN, "Invalid host header")
         if environ["PATH_INFO"] == discovery.PATH:
+            environ[MOVES] = self._moves  # For InternalClient.services(). No other request pays for it.
             response = self._discovery.respond(request)
             if "HTTP_ORIGIN" in environ:
                 cors.allow_all_origins(environ["HTTP_ORIGIN"], response.headers)
@@ -277,8 +287,14 @@ class ProxyApp:
     def _get_container(self, request: Request, path: ClientPath) -> Response:
         if self._summaries.is_requested(request, SUMMARY):
             return self._summaries.summary(request, path)
+        if self._summaries.is_requested(request, BUCKET_MOVE):
+            return self._move_requests.respond(request, path)
         handler = self._reports.respond if self._reports.is_requested(request) else self._read_container
         return handler(request, path)
+
+    def _post_container(self, request: Request, path: ClientPath) -> Response:
+        is_move = self._summaries.is_requested(request, BUCKET_MOVE)
+        return (self._move_requests.respond if is_move else self._post_metadata)(request, path)
 
     def _handled(self, request: Request, path: ClientPath, handlers: dict[str, Handler]) -> Response:
         handler = handlers.get(request.method)

@@ -29,8 +29,9 @@ from objstore.peers.exchange import BackendRequest
 from objstore.proxy import lock_servers as servers
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.headers import trace_headers
+from objstore.proxy.moves.forms import Names, object_reader
 from objstore.proxy.object_policy import object_policy
-from objstore.proxy.policy_types.table import reader_of
+from objstore.proxy.policy_types.interface import ObjectReader, ObjectReadResult
 from objstore.proxy.services import RingLocation, Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import jittered_timestamp_after
@@ -117,8 +118,18 @@ class InfoCache:
 
     def container_with_rows(self, environ: Environ, account: str, container: str) -> ContainerInfo:
         """Returns the current info, counting every object that a majority has."""
-        place = self._services.container_place(account, container)
-        return container_info.decode(*self._head(environ, place, "", with_rows=True))
+        return container_info.decode(*self.container_head(environ, account, container))
+
+    def container_head(self, environ: Environ, account: str, container: str) -> tuple[int, Mapping[str, str]]:
+        """Returns the status and the headers that container_with_rows() decodes."""
+        return self._head(environ, self._services.container_place(account, container), "", with_rows=True)
+
+    def has_moved_on(self, environ: Environ, account: str, container: str, info: ContainerInfo) -> bool:
+        """Returns whether an object that was not found by `info` may have been moved to another policy since."""
+        if not self.is_strong:
+            return False
+        now = self.container_leased(environ, account, container)
+        return now.move != info.move if now.exists else now.status != HTTPStatus.NOT_FOUND and info.exists
 
     def container_now(self, environ: Environ, account: str, container: str) -> ContainerInfo:
         """Returns the current info, even if a deletion is undecided."""
@@ -146,12 +157,7 @@ class InfoCache:
         return self._fetch_object(environ, account, text_of(hidden), text_of(version))
 
     def stored_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        index = object_policy(environ, self.container(environ, account, container))
-        if index is None:
-            return ObjectInfo(HTTPStatus.NOT_FOUND)
-        place = self._services.object_place(index, account, container, obj)
-        read = read_stored(reader_of(self._services, place, uses_replication(environ)), place.path, index, environ)
-        return ObjectInfo(read.status, read.headers)
+        return self._read_object(environ, (account, container, obj), partial(read_stored, environ=environ))
 
     def replica_time(self, environ: Environ, account: str, container: str, obj: str) -> float:
         index = self.container(environ, account, container).policy_index
@@ -267,11 +273,35 @@ class InfoCache:
         return self.container_now(environ, account, container)
 
     def _fetch_object(self, environ: Environ, account: str, container: str, obj: str) -> ObjectInfo:
-        index = object_policy(environ, self.container(environ, account, container))
+        def head(reader: ObjectReader, path: str, policy_index: int) -> ObjectReadResult:
+            return reader.head(BackendRequest("HEAD", path, [*self._headers(environ), of_policy(policy_index)]))
+
+        return self._read_object(environ, (account, container, obj), head)
+
+    def _read_object(
+        self, environ: Environ, names: Names, read: Callable[[ObjectReader, str, int], ObjectReadResult]
+    ) -> ObjectInfo:
+        """Calls read() with the object's reader, its path in backend requests and its policy index."""
+        info = self.container(environ, *names[:2])
+        index = object_policy(environ, info)
         if index is None:
             return ObjectInfo(HTTPStatus.NOT_FOUND)
-        place = self._services.object_place(index, account, container, obj)
-        return ObjectInfo(*self._head(environ, place, "", policy_index=index))
+        place = self._services.object_place(index, *names)
+        found = read(object_reader(self._services, environ, info, names, place), place.path, index)
+        if found.status == HTTPStatus.NOT_FOUND and self.has_moved_on(environ, *names[:2], info):
+            if not self.container(environ, *names[:2]).exists:
+                return ObjectInfo(HTTPStatus.SERVICE_UNAVAILABLE)
+            return self._read_object(environ, names, read)
+        return ObjectInfo(found.status, found.headers)
+
+    def _headers(self, environ: Environ, more: Sequence[tuple[str, str]] = ()) -> list[tuple[str, str]]:
+        return [
+            ("Host", environ.get("HTTP_HOST", "localhost")),
+            RESERVED_TOO,
+            *more,
+            ("X-Timestamp", self._services.clock.now().internal),
+            *trace_headers(environ),
+        ]
 
     def _head(
         self,
@@ -279,29 +309,15 @@ class InfoCache:
         place: RingLocation,
         query: str,
         *,
-        policy_index: int | None = None,
         with_rows: bool = False,
         more: Sequence[tuple[str, str]] = (),
     ) -> tuple[int, Mapping[str, str]]:
         """Sends a HEAD and returns its status and headers.
 
-        policy_index: The storage policy, if the request is for an object.
         with_rows: See Services.read_database.
         more: Additional request headers.
         """
-        services = self._services
-        headers = [
-            ("Host", environ.get("HTTP_HOST", "localhost")),
-            RESERVED_TOO,
-            *more,
-            ("X-Timestamp", services.clock.now().internal),
-            *trace_headers(environ),
-        ]
-        replicated = uses_replication(environ)
-        if policy_index is not None:
-            headers.append(of_policy(policy_index))
-            found = reader_of(services, place, replicated).head(BackendRequest("HEAD", place.path + query, headers))
-            return found.status, found.headers
+        services, headers, replicated = self._services, self._headers(environ, more), uses_replication(environ)
         request = BackendRequest("HEAD", place.path + query, [*headers, *services.lessee_headers])
         required = services.read_quorum(place)
         read = services.read_database(

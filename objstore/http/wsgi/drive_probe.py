@@ -13,7 +13,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices, Reserve
-from objstore.wire.probe import READABLE
+from objstore.wire.probe import READABLE, DriveSpace
 
 
 class DriveProbeHandler:
@@ -28,11 +28,19 @@ class DriveProbeHandler:
         path = self._devices.path(device)
         try:
             problem = self._threads.read_short(device, write_problem, path, self._reserve)
+            space = self._threads.read_short(device, drive_space, path, self._reserve).headers()
         except OSError as error:
             raise DeviceUnavailable(device, str(error)) from None
         if problem:
-            return plain(HTTPStatus.INSUFFICIENT_STORAGE, problem, {READABLE: "yes"})
-        return plain(HTTPStatus.NO_CONTENT)
+            return plain(HTTPStatus.INSUFFICIENT_STORAGE, problem, {READABLE: "yes", **space})
+        return plain(HTTPStatus.NO_CONTENT, headers=space)
+
+
+def drive_space(path: str, reserve: Reserve) -> DriveSpace:
+    """Returns the free space above the reserve. Raises OSError."""
+    status = os.statvfs(path)
+    kept = reserve.amount * status.f_blocks * status.f_frsize / 100 if reserve.is_percent else reserve.amount
+    return DriveSpace(max(0, status.f_bavail * status.f_frsize - int(kept)), str(os.stat(path).st_dev))
 
 
 def write_problem(path: str, reserve: Reserve) -> str:

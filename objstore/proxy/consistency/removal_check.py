@@ -71,6 +71,11 @@ class RemovalCheck:
 
 def read_stored(reader: ObjectReader, path: str, policy_index: int, environ: Environ) -> ObjectReadResult:
     """Reads the headers of an object from a majority of its replicas, whatever the policy's consistency."""
+    return reader.head(stored_request(path, policy_index, environ), is_agreed=True)
+
+
+def stored_request(path: str, policy_index: int, environ: Environ, method: str = "HEAD") -> BackendRequest:
+    """Returns the request that reads an object as it is stored."""
     headers = [
         ("Host", environ.get("HTTP_HOST", "localhost")),
         of_policy(policy_index),
@@ -78,4 +83,4 @@ def read_stored(reader: ObjectReader, path: str, policy_index: int, environ: Env
         (title(OPEN_EXPIRED), "true"),  # Expiry hides an object, but does not end its protection.
         *trace_headers(environ),
     ]
-    return reader.head(BackendRequest("HEAD", path, headers), is_agreed=True)
+    return BackendRequest(method, path, headers)

@@ -20,7 +20,7 @@ from objstore.http.wsgi.response import Response
 from objstore.proxy.consistency.removal_check import read_stored
 from objstore.proxy.handlers.object_change import ObjectChange
 from objstore.proxy.lock_servers import replica_time
-from objstore.proxy.policy_types.table import reader_of
+from objstore.proxy.moves.forms import object_reader
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
 
@@ -60,7 +60,7 @@ class _LockCondition:
 
     def refusal(self) -> Response | None:
         change, environ = self.change, self.change.request.environ
-        reader = reader_of(self.services, change.place, change.is_replicated)
+        reader = object_reader(self.services, environ, change.container, change.names, change.place)
         read = read_stored(reader, change.place.path, change.policy_index, environ)
         if not is_success(read.status):
             is_gone = read.status == HTTPStatus.NOT_FOUND

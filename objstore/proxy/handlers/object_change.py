@@ -6,12 +6,15 @@ See doc/formats/servers.md.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from functools import lru_cache, partial
 from typing import NamedTuple
 
 from objstore.authz.removal import is_guarded
 from objstore.consistency.quorum import quorum_size
 from objstore.consistency.write_quorum import is_done
+from objstore.core.bucket_move import only_announces
 from objstore.core.http.headers import title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import VERSIONS_PREFIX
@@ -28,6 +31,10 @@ from objstore.proxy.consistency.row_quorum import is_in_doubt, is_on_majority, r
 from objstore.proxy.consistency.write_abort import abort_write
 from objstore.proxy.headers import object_headers, trace_headers
 from objstore.proxy.lock_servers import replica_time
+from objstore.proxy.moves.outcome import is_write_visible
+from objstore.proxy.moves.records import MoveRecords
+from objstore.proxy.moves.write import Rerouted, SpanningWrite
+from objstore.proxy.object_policy import names_policy
 from objstore.proxy.policy_types.interface import ObjectWriter
 from objstore.proxy.policy_types.table import reader_of, writer_of
 from objstore.proxy.responses import failure
@@ -92,27 +99,83 @@ class ObjectChange(NamedTuple):
         """Whether the proxy chooses the timestamp and must make it reflect the real order of writes."""
         return self.place.settings.is_strong and not _has_own_timestamp(self.request)
 
+    @property
+    def own_timestamp(self) -> Timestamp | None:
+        """The timestamp that an internal client has supplied, or None."""
+        return self.stamp if _has_own_timestamp(self.request) else None
+
+    @property
+    def spans_policies(self) -> bool:
+        """Whether the container is being moved, or has left the policy of this change (proxy/moves/write.py)."""
+        move = self.container.move
+        if move is None or names_policy(self.request.environ):
+            return False
+        return move.is_running or move.policy != self.policy_index
+
+
+WriteComparison = ConditionalWrite | SpanningWrite
+
 
 class ObjectChanges:
     """Executes object changes. There is one instance per worker."""
 
-    def __init__(self, services: Services) -> None:
+    def __init__(self, services: Services, records: MoveRecords | None = None) -> None:
+        """Without `records`, the changes ignore moves between policies."""
         self._services = services
+        self._records = records if services.settings.is_strong else None
         self._shards = ShardRouter(services)
 
     def execute(
         self,
         change: ObjectChange,
-        comparison: ConditionalWrite | None,
+        comparison: WriteComparison | None,
         write: Callable[[WriteAttempt], ReplicatedWrite],
     ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() in the required order. Returns the timestamp and the result, or an error response."""
         request = change.request
+        if isinstance(comparison, ConditionalWrite):
+            return self._write_in_one_policy(change, comparison, write)
         if comparison is not None:
-            return comparison.execute(change.stamp if _has_own_timestamp(request) else None, write)
+            return comparison.execute(change.own_timestamp, write)
         if change.is_strictly_ordered:
             return self._write_in_order(change, write)
         return write_with_retries(request, self._services.clock, change.stamp, lambda stamp: write(WriteAttempt(stamp)))
+
+    def _write_in_one_policy(
+        self, change: ObjectChange, comparison: ConditionalWrite, write: Callable[[WriteAttempt], ReplicatedWrite]
+    ) -> tuple[Timestamp, ReplicatedWrite] | Response:
+        """Runs a conditional write. It starts again if a move has begun, because it has then compared too little."""
+
+        def write_unless_moved(attempt: WriteAttempt) -> ReplicatedWrite:
+            if self.has_missed_move(change):
+                raise Rerouted(change.policy_index)
+            return write(attempt)
+
+        with suppress(Rerouted):
+            written = comparison.execute(change.own_timestamp, write_unless_moved)
+            is_refused = isinstance(written, Response) and written.status < HTTPStatus.INTERNAL_SERVER_ERROR
+            if not (is_refused and self.has_missed_move(change)):
+                return written
+        later = self.with_current_move(change)
+        if later is change:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return self.execute(later, self.comparison(later), write)
+
+    def has_missed_move(self, change: ObjectChange) -> bool:
+        """Returns whether writes may have gone to a policy that this change has not considered."""
+        if self._records is None or change.spans_policies or names_policy(change.request.environ):
+            return False
+        info = self._records.leased(change.request.environ, *change.names[:2])
+        return not only_announces(change.container.move, info.move) or info.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+    def with_current_move(self, change: ObjectChange) -> ObjectChange:
+        """Returns the change with its container's current record of a move, which a slow upload may have missed."""
+        if self._records is None:
+            return change
+        move = self._records.leased(change.request.environ, *change.names[:2]).move
+        if move is None or move == change.container.move:
+            return change
+        return change._replace(container=replace(change.container, move=move))
 
     def _write_in_order(
         self, change: ObjectChange, write: Callable[[WriteAttempt], ReplicatedWrite]
@@ -175,9 +238,14 @@ class ObjectChanges:
         written = write(WriteAttempt(stamp, WriteOrder.PROMISED))
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
 
-    def comparison(self, change: ObjectChange) -> ConditionalWrite | None:
-        """Returns the conditional write for the change, or None if it has no condition and no removal check."""
-        removal = self._removal_check(change)
+    def comparison(self, change: ObjectChange) -> WriteComparison | None:
+        """Returns the conditional write for the change, or None if no condition, removal check or move needs one."""
+        removal, move = self._removal_check(change), change.container.move
+        if move is not None and self._records is not None and change.spans_policies:
+            request, names, index, headers = change.request, change.names, change.policy_index, self.headers(change)
+            return SpanningWrite(
+                self._services, self._records, request, names, index, move, headers, change.stamp, removal
+            )
         if removal is None and not is_conditional(change.request):
             return None
         headers = self.headers(change)
@@ -192,11 +260,19 @@ class ObjectChanges:
         if _creates_version(change):
             return None
         reader = reader_of(self._services, place, change.is_replicated)
-        own_timestamp = change.stamp if _has_own_timestamp(request) else None
         now = partial(replica_time, self._services, place, change.is_replicated)
         return RemovalCheck(
-            reader, place.path, request, names, change.container, change.policy_index, own_timestamp, now
+            reader, place.path, request, names, change.container, change.policy_index, change.own_timestamp, now
         )
+
+    def is_visible(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str = "") -> bool:
+        """Returns whether every later listing and read includes this write. `etag` is as in is_listed()."""
+        if not self.is_listed(change, stamp, write, etag):
+            return False
+        request, move = change.request, change.container.move
+        if self._records is None or not is_done(request.method, write.status) or names_policy(request.environ):
+            return True
+        return is_write_visible(self._services, self._records, request, change.names, change.policy_index, move, stamp)
 
     def is_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str = "") -> bool:
         """Returns whether every later listing includes this write (proxy/consistency/row_quorum.py).

@@ -7,7 +7,7 @@ or one of unknown length, is streamed.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from objstore.authz.original_time import ORIGINAL_TIME_KEY, take_original_time
@@ -20,14 +20,10 @@ from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.proxy.consistency.conditional_write import (
-    TOO_LATE,
-    ConditionalWrite,
-    WriteAttempt,
-    may_be_stored,
-)
+from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
-from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
+from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, WriteComparison
+from objstore.proxy.moves.write import SpanningWrite
 from objstore.proxy.policy_types.interface import ObjectUpload
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services
@@ -98,6 +94,8 @@ class ObjectPuts:
         refused = _before_commit(request)
         if refused is not None:
             return refused
+        if (later := self._changes.with_current_move(change)) is not change:
+            change, conditional = later, self._changes.comparison(later)
         writer, planner = self._changes.writer(change), partial(self._changes.plan, change)
         timestamps: list[Timestamp] = []
 
@@ -113,6 +111,8 @@ class ObjectPuts:
             return self._stored(change, *written, etag)
         if timestamps:
             self._check_container(change, max(timestamps))
+        if written.status == HTTPStatus.ACCEPTED:
+            written.headers["etag"] = etag
         return written
 
     def _put_large(self, change: ObjectChange, length: int | None) -> Response:
@@ -129,7 +129,7 @@ class ObjectPuts:
             upload.abandon()
 
     def _relayed(
-        self, change: ObjectChange, length: int | None, upload: ObjectUpload, conditional: ConditionalWrite | None
+        self, change: ObjectChange, length: int | None, upload: ObjectUpload, conditional: WriteComparison | None
     ) -> Response:
         if not upload.relay(change.request.body, self._services.cluster.limits.max_file_size, length):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
@@ -139,6 +139,10 @@ class ObjectPuts:
         except EtagMismatch:
             return _mismatch(change.stamp)
         refused = _before_commit(change.request)
+        if (later := self._changes.with_current_move(change)) is not change:
+            change, conditional = later, self._changes.comparison(later)
+        if refused is None and isinstance(conditional, SpanningWrite):
+            return self._finish_in_move(change, upload, conditional, footers)
         if conditional is None and change.is_strictly_ordered:
             # Order the PUT after writes made during the upload, which may have been conditional or POSTs.
             ended = self._services.clock.now()
@@ -147,12 +151,39 @@ class ObjectPuts:
         attempt = refused or (WriteAttempt(change.stamp) if conditional is None else conditional.admit(change.stamp))
         if isinstance(attempt, Response):
             return attempt
+        if conditional is not None and self._changes.has_missed_move(change):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return self._finish(change, upload, attempt, footers)
+
+    def _finish_in_move(
+        self, change: ObjectChange, upload: ObjectUpload, ordering: SpanningWrite, footers: Mapping[str, str]
+    ) -> Response:
+        """Commits an upload with a timestamp that follows the writes of both policies."""
+        attempt = ordering.admit(change.own_timestamp)
+        if isinstance(attempt, Response):
+            return attempt
+        try:
+            if attempt.stamp != change.stamp and not upload.date(attempt.stamp):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+            return self._finish(change._replace(stamp=attempt.stamp), upload, attempt, footers, ordering.release)
+        finally:
+            ordering.release()
+
+    def _finish(
+        self,
+        change: ObjectChange,
+        upload: ObjectUpload,
+        attempt: WriteAttempt,
+        footers: Mapping[str, str],
+        when_written: Callable[[], None] = lambda: None,
+    ) -> Response:
         status = upload.finish({**footers, **dict(attempt.headers)}, is_promised=attempt.is_promised)
+        when_written()
         if attempt.is_promised and status in TOO_LATE:
             # The body is consumed, so only the client can retry.
             self._check_container(change, change.stamp)
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)
-        return self._stored(change, change.stamp, upload.write, etag)
+        return self._stored(change, change.stamp, upload.write, upload.etag)
 
     def _opened(
         self, change: ObjectChange, length: int | None, *, is_strong: bool
@@ -181,7 +212,7 @@ class ObjectPuts:
         status = write.settled(write.status)
         if is_success(status):
             status = HTTPStatus.CREATED  # The commit of a fragment gets 202 if a later write has replaced it.
-            is_listed = self._changes.is_listed(change, stamp, write, etag)
+            is_listed = self._changes.is_visible(change, stamp, write, etag)
             doubt = self._check_container(change, stamp)
             if doubt is not None or not is_listed:
                 return failure(doubt or HTTPStatus.SERVICE_UNAVAILABLE)

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from objstore.authz.check import denial
 from objstore.core.http.headers import environ_key, is_true, title
 from objstore.core.names import ClientPath
 from objstore.http.status import HTTPStatus
-from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT
+from objstore.http.wsgi.environ import RESOLVES_IN_DOUBT, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.headers import client_headers, object_headers, trace_headers
 from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.moves.forms import Names, for_policy, object_reader, spanned_policies
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
-from objstore.proxy.services import RingLocation, Services, uses_replication
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.update_targets import Headers
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 from objstore.wire.request import POLICY_INDEX, of_policy
 
@@ -57,29 +61,41 @@ class ObjectReads:
             headers.append((title(OPEN_EXPIRED), "true"))
         name = f"/{account}/{container}/{obj}"
         subject = str(place.partition), name, place.digest.hex()
-        return self._respond(request, place, BackendRequest(request.method, place.path, headers, b"", subject), name)
-
-    def _respond(self, request: Request, place: RingLocation, backend: BackendRequest, name: str) -> Response:
-        is_newest = is_true(request.environ.get("HTTP_X_NEWEST"))
-        replicated = uses_replication(request.environ)
-        resolves = RESOLVES_IN_DOUBT in request.environ
-        if (
-            resolves
-            and InDoubtResolver(self._services, place, backend.headers, use_replication=replicated).run() is None
-        ):
+        backend = BackendRequest(request.method, place.path, headers, b"", subject)
+        names, resolves = (account, container, obj), RESOLVES_IN_DOUBT in environ
+        if resolves and not self._resolve(environ, names, spanned_policies(environ, info) or (index,), headers):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-        reader = reader_of(self._services, place, replicated)
-        found = reader.read(backend, name, is_newest=is_newest, is_agreed=resolves)
+        if info.move is None:
+            reader = reader_of(services, place, uses_replication(environ))
+        else:
+            reader = object_reader(services, environ, info, names, place)
+        found = reader.read(backend, name, is_newest=is_true(environ.get("HTTP_X_NEWEST")), is_agreed=resolves)
         if found.body is None:
+            if found.status == HTTPStatus.NOT_FOUND and self._infos.has_moved_on(environ, account, container, info):
+                return self.read(request, path)
             return _absent(request, found)
-        headers = client_headers(found.headers)
-        _adapt_for_client(headers, found.status)
-        if isinstance(found.body, bytes) and (request.method == "GET" or found.status in _WITH_LENGTH_OF_BODY):
-            headers["content-length"] = str(len(found.body))
-        return Response(found.status, headers, found.body)
+        return _found(request, found)
+
+    def _resolve(self, environ: Environ, names: Names, policies: Sequence[int], headers: Headers) -> bool:
+        """Commits or aborts the object's in-doubt writes. Returns False if one remains."""
+        services, replicated = self._services, uses_replication(environ)
+        for index in policies:
+            place = services.object_place(index, *names)
+            if InDoubtResolver(services, place, for_policy(headers, index), use_replication=replicated).run() is None:
+                return False
+        return True
 
 
 _WITH_LENGTH_OF_BODY = frozenset({HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED})
+
+
+def _found(request: Request, found: ObjectReadResult) -> Response:
+    assert found.body is not None
+    headers = client_headers(found.headers)
+    _adapt_for_client(headers, found.status)
+    if isinstance(found.body, bytes) and (request.method == "GET" or found.status in _WITH_LENGTH_OF_BODY):
+        headers["content-length"] = str(len(found.body))
+    return Response(found.status, headers, found.body)
 
 
 def _absent(request: Request, read: ObjectReadResult) -> Response:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from objstore.authz.check import denial
@@ -12,18 +13,21 @@ from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath, is_reserved, text_of
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
+from objstore.http.wsgi.environ import CONDITION, CONTENT_TYPE_PARAMETERS, META_VALUE_LENGTH, NEVER_EXPIRES
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, bad_request, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import WriteAttempt
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
+from objstore.proxy.consistency.container_write import ContainerWrites
 from objstore.proxy.handlers.expiry import delete_at
 from objstore.proxy.handlers.locked_writes import guard_post, put_refusal
 from objstore.proxy.handlers.object_acls import mark_container
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges
 from objstore.proxy.handlers.object_put import ObjectPuts
 from objstore.proxy.info_cache import InfoCache
+from objstore.proxy.moves.records import MoveRecords
+from objstore.proxy.moves.write import Rerouted
 from objstore.proxy.object_policy import object_policy
 from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure, write_response
@@ -37,6 +41,8 @@ from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
 
 _RESERVED_EXTRA = 64
 """The characters by which a reserved name may exceed the limit. A version's name is the object's plus a timestamp."""
+_REROUTES_AT_MOST = 6
+_BY_ABSENCE = (HTTPStatus.NOT_FOUND, HTTPStatus.PRECONDITION_FAILED)
 _DEFAULT_TYPE = "application/octet-stream"
 _TEXT = "text/plain"
 _SHOWN_AFTER_POST = tuple(
@@ -53,7 +59,7 @@ class ObjectWrites:
         self._services = services
         self._infos = infos
         self._deletions = deletions
-        self._changes = ObjectChanges(services)
+        self._changes = ObjectChanges(services, MoveRecords(infos, ContainerWrites(services, infos)))
         self._puts = ObjectPuts(services, deletions, self._changes)
 
     def put(self, request: Request, path: ClientPath) -> Response:
@@ -81,7 +87,31 @@ class ObjectWrites:
         check_metadata(
             request.headers(), "object", self._services.cluster.limits, request.environ.get(META_VALUE_LENGTH)
         )
-        change = self._change(request, path, *authorized, may_expire=True)
+        return self._where_stored(self._change(request, path, *authorized, may_expire=True), self._post)
+
+    def _where_stored(self, change: ObjectChange, execute: Callable[[ObjectChange], Response]) -> Response:
+        """Executes a POST or DELETE. During a move, that happens in the policy that has the object."""
+        environ = change.request.environ
+        condition = environ.get(CONDITION)
+        for _ in range(_REROUTES_AT_MOST):
+            try:
+                response = execute(change)
+            except Rerouted as rerouted:
+                index = rerouted.policy_index
+                change = change._replace(policy_index=index, place=self._services.object_place(index, *change.names))
+            else:
+                if response.status not in _BY_ABSENCE or not self._changes.has_missed_move(change):
+                    return response
+                if change.request.method == "DELETE" and response.status == HTTPStatus.NOT_FOUND:
+                    break  # It has left a tombstone, which may have deleted the object.
+            change = self._changes.with_current_move(change)
+            environ.pop(CONDITION, None)
+            if condition is not None:
+                environ[CONDITION] = condition
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _post(self, change: ObjectChange) -> Response:
+        request = change.request
         refused = guard_post(self._services, change)
         if refused is not None:
             return refused
@@ -104,12 +134,13 @@ class ObjectWrites:
                 return self._not_found(change, timestamp, write)
             if change.place.settings.is_strong:
                 # The read has repaired the object, so a majority now has it.
-                comparison = self._changes.comparison(change) if change.container.holds_locks else None
+                is_compared = change.container.holds_locks or change.spans_policies
+                comparison = self._changes.comparison(change) if is_compared else None
                 written = self._changes.execute(change._replace(stamp=timestamp), comparison, describe)
                 if isinstance(written, Response):
                     return written
                 timestamp, write = written
-        if is_success(write.status) and not self._changes.is_listed(change, timestamp, write):
+        if is_success(write.status) and not self._changes.is_visible(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         return write_response(write, _SHOWN_AFTER_POST)
 
@@ -120,6 +151,8 @@ class ObjectWrites:
         clock. The DELETE is therefore repeated with a timestamp after the POST. This is never done over a body that is
         not known to be deleted: one that is newer, or that has merely expired and can still be opened.
         """
+        if change.spans_policies or self._changes.has_missed_move(change):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)  # The tombstone may only have retired the object.
         if change.is_strictly_ordered and not self._changes.is_withdrawn(change, stamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         absent = [reply.headers for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
@@ -142,12 +175,14 @@ class ObjectWrites:
         authorized = self._authorize(request, path)
         if isinstance(authorized, Response):
             return authorized
-        change = self._change(request, path, *authorized, may_expire=False)
+        return self._where_stored(self._change(request, path, *authorized, may_expire=False), self._delete)
+
+    def _delete(self, change: ObjectChange) -> Response:
         written = self._changes.execute(change, self._changes.comparison(change), partial(self._remove, change))
         if isinstance(written, Response):
             return written
         timestamp, write = written
-        if not self._changes.is_listed(change, timestamp, write):
+        if not self._changes.is_visible(change, timestamp, write):
             return failure(HTTPStatus.SERVICE_UNAVAILABLE)
         response = write_response(write)
         response.headers.setdefault(CHANGED, timestamp.internal)

@@ -26,6 +26,7 @@ class RingSurvey:
 
     head: A HEAD request for a name that does not exist. It is sent to servers that do not know PROBE, which then reveal
     a missing drive but not a full one.
+    responses: The headers of each drive's response to PROBE.
     """
 
     ring: Ring
@@ -33,6 +34,7 @@ class RingSurvey:
     head: BackendRequest
     readable: set[int] = field(default_factory=set)
     writable: set[int] = field(default_factory=set)
+    responses: dict[int, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def drives(self) -> list[Device]:
@@ -74,7 +76,7 @@ class DriveSurvey:
     def _probe_all(self, found: RingSurvey, pending: Iterator[Device]) -> None:
         for device in pending:
             status, headers = self._send(device, BackendRequest(probe.METHOD, "", [("Content-Length", "0")]))
-            is_writable = is_success(status)
+            is_writable, found.responses[device.id] = is_success(status), headers
             if status == HTTPStatus.METHOD_NOT_ALLOWED:
                 status, _ = self._send(device, found.head)
                 is_writable = is_success(status) or status == HTTPStatus.NOT_FOUND

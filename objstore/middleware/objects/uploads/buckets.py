@@ -116,7 +116,8 @@ class BucketUploads:
         hidden = _hidden_path(path)
         created = call(self._app, internal_environ(environ, "PUT", hidden, **{POLICY_INDEX: str(info.policy_index)}))
         created.discard()
-        if created.is_success:
+        # 409 means that it exists with another policy, as it can while the bucket is being moved.
+        if created.is_success or (created.status == HTTPStatus.CONFLICT and info.move is not None):
             bucket = wsgi_of(f"/{path.version}/{path.account}/{path.container}")
             flagged = call(self._app, internal_environ(environ, "POST", bucket, **{_FLAG: "true"}))
             flagged.discard()

@@ -204,12 +204,20 @@ class ContainerVersions:
         put = internal_environ(environ, "PUT", _hidden_path(path), **{POLICY_INDEX: str(policy_index)})
         if holds_locks:
             put[environ_key(f"x-container-sysmeta-{VERSIONS_LOCKED}")] = "true"
-        response = call(self._app, put)
+        response = call(self._app, dict(put))
+        if response.status == HTTPStatus.CONFLICT and self._has_move(environ, path):
+            # It exists with another policy, because it does not move in step with its bucket.
+            response.discard()
+            del put[environ_key(POLICY_INDEX)]
+            response = call(self._app, put)
         text = response.read(65536)
         if response.status == HTTPStatus.BAD_REQUEST:
             raise _Refused(Response(response.status, response.headers, text))
         if not response.is_success:
             raise _Refused(_unavailable("The versions container could not be created."))
+
+    def _has_move(self, environ: Environ, path: ClientPath) -> bool:
+        return environ[keys.INFO].container(environ, path.account, path.container).move is not None
 
     def _set_enabled(self, environ: Environ, path: ClientPath, *, is_on: bool = True) -> None:
         environ[_key(_SYS_ENABLED)] = str(is_on)

@@ -1,0 +1,88 @@
+"""The last step of every object write, which makes sure that a move of its container has not passed it by.
+
+A proxy chooses the policy by leased info, and the write can take any time. When the write and its row are on a
+majority, the proxy therefore looks at the container's record again. If that still admits the policy, the
+container-mover's last scan has not begun, and will find the object. See doc/decisions/0044-bucket-moves.md.
+"""
+
+from __future__ import annotations
+
+from objstore.consistency.object_forms import original_timestamp, retiring_timestamp
+from objstore.core.bucket_move import BucketMove, only_announces
+from objstore.core.http.headers import title
+from objstore.core.timestamp import Timestamp
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.request import Request
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.headers import trace_headers
+from objstore.proxy.moves.forms import FormUnavailable, Names, PolicyForm, SpanningReader, current_form
+from objstore.proxy.moves.records import MoveRecords
+from objstore.proxy.moves.write import OTHER_FORMS
+from objstore.proxy.policy_types.table import writer_of
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.update_targets import Headers, plan_without_targets
+from objstore.wire.object_change import CLEANS_QUEUE
+from objstore.wire.object_lock import CHECKED
+from objstore.wire.request import RESERVED_TOO, of_policy
+
+
+def is_write_visible(
+    services: Services,
+    records: MoveRecords,
+    request: Request,
+    names: Names,
+    policy_index: int,
+    began: BucketMove | None,
+    stamp: Timestamp,
+) -> bool:
+    """Returns whether every later read considers a stored write. `began` is the record when the write was ordered."""
+    environ = request.environ
+    others: list[PolicyForm] | None = environ.pop(OTHER_FORMS, None)
+    info = records.leased(environ, *names[:2])
+    move = info.move
+    if not info.exists:
+        return info.status == HTTPStatus.NOT_FOUND
+    if others is None and only_announces(began, move):
+        return True
+    if move is not None and move != began and not move.admits(policy_index):
+        if not records.admit(environ, *names[:2], policy_index):
+            return False
+    if others is None:
+        assert move is not None
+        # The write had no promises, so it stands only if it is later than all that the other policy has.
+        try:
+            forms = SpanningReader(services, environ, names, sorted({*move.policies, policy_index})).forms()
+        except FormUnavailable:
+            return False
+        current = current_form(forms)
+        if current.policy_index != policy_index and original_timestamp(current.times.touched) != stamp:
+            return False
+        others = [form for form in forms if form.policy_index != policy_index]
+    for form in () if request.method == "POST" else others:
+        if form.times.is_there and original_timestamp(form.times.data) < original_timestamp(stamp):
+            retire(services, environ, form)  # If this fails, the container-mover's last scan repeats it.
+    return True
+
+
+def retire(services: Services, environ: Environ, form: PolicyForm) -> None:
+    """Tries to remove an object whose successor is in another policy.
+
+    The name lives on, so neither its row nor its entry in the expiry queue changes, and its lock does not apply.
+    """
+    headers = [*system_headers(environ, form.policy_index, retiring_timestamp(form.times)), ("Content-Length", "0")]
+    plan = plan_without_targets(BackendRequest("DELETE", form.place.path, headers))
+    writer_of(services, form.place, uses_replication(environ)).delete(plan)
+
+
+def system_headers(environ: Environ, policy_index: int, stamp: Timestamp) -> Headers:
+    """Returns the headers of a write that changes the form of an object and nothing else."""
+    return [
+        ("X-Timestamp", stamp.internal),
+        of_policy(policy_index),
+        ("Host", "localhost"),
+        RESERVED_TOO,
+        CHECKED,
+        (title(CLEANS_QUEUE), "f"),
+        *trace_headers(environ),
+    ]

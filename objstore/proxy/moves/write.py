@@ -1,0 +1,285 @@
+"""Orders a write among all others of its name while the container has objects in two policies.
+
+Every such write is a conditional write (proxy/consistency/conditional_write.py) with promises from both policies:
+
+    read      The proxy reads both forms, and evaluates the conditions against the current one.
+    promise   Both policies promise. Two writers therefore exclude each other whichever policy each writes to, and the
+              container-mover cannot complete a copy in between.
+    check     The record of the move must still be the one by which the policies were chosen.
+    write     A PUT goes to the policy in which it began. A POST or DELETE goes to the current form.
+
+The promise of the other policy is released afterwards. See doc/decisions/0044-bucket-moves.md.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from itertools import chain, repeat
+
+from objstore.consistency.object_forms import follow_up_above_copies, original_timestamp
+from objstore.consistency.write_quorum import is_done
+from objstore.core.bucket_move import BucketMove
+from objstore.core.http.conditional import WRITE_CONDITIONS
+from objstore.core.http.headers import title
+from objstore.core.timestamp import ZERO, Timestamp
+from objstore.http.status import HTTPStatus, is_success
+from objstore.http.wsgi.environ import CONDITION
+from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.response import Response, page
+from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.conditional_write import (
+    CONTENTION_TIMEOUT_S,
+    TOO_LATE,
+    WRITE_ATTEMPTS,
+    WriteAttempt,
+    is_conditional,
+    may_be_stored,
+)
+from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
+from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.proxy.consistency.removal_check import RemovalCheck
+from objstore.proxy.moves.forms import FormUnavailable, Names, PolicyForm, SpanningReader, current_form, for_policy
+from objstore.proxy.moves.records import MoveRecords
+from objstore.proxy.responses import failure
+from objstore.proxy.services import Services, uses_replication
+from objstore.proxy.write.replicated_write import ReplicatedWrite
+from objstore.proxy.write.timestamps import jittered_timestamp_after
+from objstore.proxy.write.update_targets import Headers
+from objstore.runtime import green
+from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.object_change import if_delete_at
+from objstore.wire.object_read import CHANGED, not_found_headers
+
+OTHER_FORMS = "objstore.other_forms"
+"""The environ key of the PolicyForms that the request's write has found in other policies than its own."""
+_PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
+
+
+class Rerouted(Exception):
+    """A POST or DELETE must start again in another policy. Nothing has been written."""
+
+    def __init__(self, policy_index: int) -> None:
+        super().__init__(f"the object is in storage policy {policy_index}")
+        self.policy_index = policy_index
+
+
+class SpanningWrite:
+    """The write of one request to the policy `policy_index`. It has the methods of ConditionalWrite.
+
+    headers: The headers of the write without its conditions.
+    earliest: The timestamp with which an upload was opened. The write's own is not earlier.
+    """
+
+    def __init__(
+        self,
+        services: Services,
+        records: MoveRecords,
+        request: Request,
+        names: Names,
+        policy_index: int,
+        move: BucketMove,
+        headers: Headers,
+        earliest: Timestamp,
+        removal: RemovalCheck | None,
+    ) -> None:
+        self._services = services
+        self._records = records
+        self._request = request
+        self._names = names
+        self._policy_index = policy_index
+        self._move = move
+        self._headers = headers
+        self._earliest = earliest
+        self._removal = removal
+        self._forms: list[PolicyForm] = []
+        self._promised: list[tuple[PolicyForm, PromiseRound, Timestamp]] = []
+        self._unsettled = ZERO
+        self._read_count = 0
+        self._has_lost_container = False
+
+    @property
+    def last_change(self) -> Timestamp:
+        """The timestamp of the name's latest write or deletion, as of the last evaluate()."""
+        return max(original_timestamp(form.times.touched) for form in self._forms)
+
+    def evaluate(self) -> Response | None:
+        """Returns the error response if a condition fails or cannot be evaluated. Raises Rerouted."""
+        refusal = self._evaluate()
+        if refusal is None or refusal.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return refusal
+        # A write that is in doubt must not take effect after the client has been told that its condition has failed.
+        if refusal.status != HTTPStatus.NOT_FOUND and not self._resolve():
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        refusal = self._evaluate()
+        if refusal is None or self._is_record_current():
+            return refusal
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE) if self._has_lost_container else self.evaluate()
+
+    def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
+        """Obtains the promises and returns the attempt, or a final response. Call release() after the write.
+
+        fixed: The timestamp that an internal client has supplied.
+        """
+        give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
+        for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
+            refusal = self._reopen() or self.evaluate()
+            if refusal is not None:
+                return refusal
+            if fixed is not None and original_timestamp(fixed) <= self.last_change:
+                return self._outdated(fixed)
+            stamp = self._timestamp(fixed)
+            outcome = self._promise(stamp)
+            if outcome is PromiseOutcome.GIVEN and self._is_record_current():
+                # An in-doubt write could appear below a POST, or above a write with an earlier timestamp.
+                if not self._unsettled.is_set() or (stamp > self._unsettled and self._request.method != "POST"):
+                    return WriteAttempt(stamp, WriteOrder.PROMISED)
+                self.release(is_written=False)
+                if fixed is not None or self._request.method == "POST":
+                    if not self._resolve():
+                        break
+                    self._unsettled = ZERO
+            self.release(is_written=False)
+            is_hopeless = outcome in (PromiseOutcome.NO_QUORUM, PromiseOutcome.UNKNOWN) or self._has_lost_container
+            if is_hopeless or green.monotonic() > give_up_s:
+                break
+            green.sleep(random.uniform(0, pause_s))
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def execute(
+        self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]
+    ) -> tuple[Timestamp, ReplicatedWrite] | Response:
+        """Calls write() under promises. Returns the timestamp and the result, or a final response."""
+        for _ in range(WRITE_ATTEMPTS):
+            attempt = self.admit(fixed)
+            if isinstance(attempt, Response):
+                return attempt
+            written = write(attempt)
+            is_open = may_be_stored(written) or any(
+                is_done(self._request.method, each.status) for each in written.replies
+            )
+            self.release(is_written=is_open)
+            if not attempt.is_promised or written.status not in TOO_LATE:
+                return attempt.stamp, written
+            if is_open:
+                break
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def release(self, *, is_written: bool = True) -> None:
+        """Releases the promises. That of the write's own policy stays if a server may have the write."""
+        promised, self._promised = self._promised, []
+        for form, promises, stamp in promised:
+            if not is_written or form.policy_index != self._policy_index:
+                promises.withdraw(stamp, promises.given)
+
+    def _reader(self) -> SpanningReader:
+        policies = dict.fromkeys([*self._move.policies, self._policy_index])
+        return SpanningReader(self._services, self._request.environ, self._names, list(policies))
+
+    def _evaluate(self) -> Response | None:
+        request, reader = self._request, self._reader()
+        self._read_count += 1
+        try:
+            # If promises are refused although nothing has changed, a minority has a newer version.
+            self._forms = reader.forms(is_thorough=self._read_count > 2)
+        except FormUnavailable:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        request.environ[OTHER_FORMS] = [form for form in self._forms if form.policy_index != self._policy_index]
+        form = current_form(self._forms)
+        holder = form.policy_index if form.times.is_there else self._move.policy
+        if request.method != "PUT" and holder != self._policy_index:
+            raise Rerouted(holder)
+        refusal = self._failed_precondition(reader, form) or self._failed_by_servers(form)
+        check = request.environ.get(CONDITION)
+        refusal = refusal or (None if check is None else check())
+        if refusal is None and self._removal is not None:
+            self._removal.reader = reader
+            refusal = self._removal.refusal()
+        return refusal
+
+    def _failed_precondition(self, reader: SpanningReader, form: PolicyForm) -> Response | None:
+        """Evaluates the client's conditional headers, which an object server does for an existing object."""
+        request = self._request
+        conditions = [(title(name), value) for name in WRITE_CONDITIONS if (value := request.header(name)) is not None]
+        status: int = HTTPStatus.NOT_FOUND
+        if conditions and form.times.is_there:
+            status = reader.head(BackendRequest("HEAD", "", [*self._headers, *conditions])).status
+        if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        holds = request.header("if-match") is None if status == HTTPStatus.NOT_FOUND else is_success(status)
+        return None if holds else failure(HTTPStatus.PRECONDITION_FAILED)
+
+    def _failed_by_servers(self, form: PolicyForm) -> Response | None:
+        """Returns the refusal that the object servers would give, because their promises would then block the name."""
+        request, times = self._request, form.times
+        expiry_s = if_delete_at(request.header) if request.method == "DELETE" else None
+        if (request.method == "POST" and not times.is_there) or (expiry_s is not None and not times.is_known):
+            return failure(HTTPStatus.NOT_FOUND, not_found_headers(times.data if times.is_known else None))
+        if expiry_s is not None and times.is_there and form.headers.get("x-delete-at") != str(expiry_s):
+            return failure(HTTPStatus.PRECONDITION_FAILED)
+        return None
+
+    def _outdated(self, fixed: Timestamp) -> WriteAttempt | Response:
+        """Handles a write whose own timestamp is not the latest, as the servers of a single policy would."""
+        if is_conditional(self._request):
+            return failure(HTTPStatus.CONFLICT)
+        times = current_form(self._forms).times
+        if original_timestamp(fixed) > original_timestamp(times.data):
+            # Only a POST is later, and the removal check may have depended on it.
+            return failure(HTTPStatus.CONFLICT) if self._removal is not None else WriteAttempt(self._timestamp(fixed))
+        if self._request.method != "PUT":
+            return WriteAttempt(min(fixed, times.data))
+        headers = {"last-modified": fixed.http_date, CHANGED: fixed.internal}
+        return page(HTTPStatus.ACCEPTED, "The request is accepted for processing.", headers)
+
+    def _timestamp(self, fixed: Timestamp | None) -> Timestamp:
+        if fixed is not None:
+            return follow_up_above_copies(fixed, [form.times for form in self._forms])
+        latest = max(self._unsettled, self._earliest, *(form.times.touched for form in self._forms))
+        return jittered_timestamp_after(latest, self._services.clock.now())
+
+    def _promise(self, stamp: Timestamp) -> PromiseOutcome:
+        """Requests promises in the order of the policies' indexes, so that two writers do not block each other."""
+        self._unsettled = ZERO
+        for form in sorted(self._forms, key=lambda each: each.policy_index):
+            promises = PromiseRound(
+                self._services, form.place, self._headers_for(form), use_replication=self._replicated
+            )
+            outcome = promises.acquire(stamp, form.times)
+            self._unsettled = max(self._unsettled, promises.unsettled)
+            if outcome is not PromiseOutcome.GIVEN:
+                return outcome
+            self._promised.append((form, promises, stamp))
+        return PromiseOutcome.GIVEN
+
+    def _resolve(self) -> bool:
+        """Commits or aborts the in-doubt writes of both policies. Returns False if one remains."""
+        return all(
+            InDoubtResolver(self._services, form.place, self._headers_for(form), use_replication=self._replicated).run()
+            is not None
+            for form in self._forms
+        )
+
+    def _is_record_current(self) -> bool:
+        """Returns whether the container still has the record that this write used. Otherwise it adopts the new one."""
+        info = self._records.leased(self._request.environ, *self._names[:2])
+        self._has_lost_container = info.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+        before, self._move = self._move, info.move or self._move
+        return before == self._move and not self._has_lost_container
+
+    def _reopen(self) -> Response | None:
+        """Makes sure that a PUT may end in its policy. Returns an error response if it may not."""
+        for _ in range(WRITE_ATTEMPTS):
+            if self._request.method != "PUT" or self._move.admits(self._policy_index):
+                return None
+            if not self._records.admit(self._request.environ, *self._names[:2], self._policy_index):
+                break
+            self._is_record_current()
+        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+
+    def _headers_for(self, form: PolicyForm) -> Headers:
+        return for_policy(self._headers, form.policy_index)
+
+    @property
+    def _replicated(self) -> bool:
+        return uses_replication(self._request.environ)
