@@ -19,7 +19,7 @@ from objstore.peers.failure import NodeFailure
 from objstore.peers.node_client import NodeClient, Reply, Timeouts
 from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.container_info import RECORD_POLICY, is_sharded
+from objstore.wire.container_info import RECORD_POLICY, decode, is_sharded
 from objstore.wire.request import OF_A_DAEMON, POLICY_INDEX, of_policy
 
 PAGE_BYTES_MAX = 64 * 1024 * 1024
@@ -36,11 +36,17 @@ class NamePage:
     names: The object names in order; empty at the end of the listing.
     policy_index: The storage policy of these rows.
     is_sharded: Whether the container's rows are in shards.
+    other_policy: The second policy that can have these objects while the container is being moved, or None.
     """
 
     names: tuple[str, ...]
     policy_index: int
     is_sharded: bool
+    other_policy: int | None = None
+
+    @property
+    def policies(self) -> tuple[int, ...]:
+        return (self.policy_index,) if self.other_policy is None else (self.policy_index, self.other_policy)
 
 
 class DirectClient:
@@ -110,4 +116,6 @@ def _page(reply: Reply) -> NamePage:
     if not all(isinstance(name, str) and name for name in names):
         raise ValueError("not names")
     index = reply.headers.get(RECORD_POLICY) or reply.headers.get(POLICY_INDEX, "0")
-    return NamePage(names, int(index), is_sharded(reply.headers))
+    move = decode(reply.status, reply.headers).move
+    other = next((each for each in (() if move is None else move.policies) if each != int(index)), None)
+    return NamePage(names, int(index), is_sharded(reply.headers), other)

@@ -171,7 +171,7 @@ class AccountReaper:
         return None
 
     def _delete_all(self, job: ReapContainerJob, page: NamePage, progress: _Progress, counts: Counter[str]) -> None:
-        failed = self._delete_objects(job, page.names, page.policy_index, counts)
+        failed = self._delete_objects(job, page.names, page.policies, counts)
         progress.is_clean = progress.is_clean and not failed
         progress.at_work -= 1
         if progress.is_listed and not progress.at_work:
@@ -216,7 +216,7 @@ class AccountReaper:
                 if page is None or not page.names:
                     break
                 found += len(page.names)
-                self._delete_objects(job, page.names, policy.index, counts)
+                self._delete_objects(job, page.names, (policy.index,), counts)
                 marker = page.names[-1]
         return found > 0
 
@@ -236,13 +236,16 @@ class AccountReaper:
         return empty_page
 
     def _delete_objects(
-        self, job: ReapContainerJob, names: Sequence[str], policy_index: int, counts: Counter[str]
+        self, job: ReapContainerJob, names: Sequence[str], indexes: Sequence[int], counts: Counter[str]
     ) -> int:
-        """Deletes objects concurrently. Returns how many of them were not deleted on a majority of their replicas."""
-        policy = self.policies.by_index(policy_index)
-        if policy is None:
+        """Deletes objects concurrently. Returns how many of them were not deleted on a majority of their replicas.
+
+        indexes: The policies that can have the objects. A container that is being moved has two.
+        """
+        policies = [policy for index in indexes if (policy := self.policies.by_index(index)) is not None]
+        if len(policies) < len(indexes):
             _log.error(
-                "account=%r container=%r policy=%d: unknown storage policy", job.account, job.container, policy_index
+                "account=%r container=%r policy=%d: unknown storage policy", job.account, job.container, indexes[-1]
             )
             return len(names)
         guarded = self._guarded_infos(job.account, job.container)
@@ -255,8 +258,10 @@ class AccountReaper:
         def work() -> None:
             nonlocal failed
             for name in waiting:
-                may_go = not guarded or self._may_remove(job, name, policy, guarded)
-                is_gone = may_go and self._delete_object(job, name, policy, is_checked=bool(guarded))
+                may_go = not guarded or all(self._may_remove(job, name, each, guarded) for each in policies)
+                is_gone = may_go and all(
+                    [self._delete_object(job, name, each, is_checked=bool(guarded)) for each in policies]
+                )
                 counts["objects_deleted" if is_gone else "objects_remaining"] += 1
                 failed += not is_gone
 

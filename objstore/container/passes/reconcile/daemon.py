@@ -12,6 +12,9 @@ that were written with the other become unreachable. The container replicator ad
 After an interruption the pass starts again, and recognizes an earlier copy by its timestamp. An entry waits if the
 container's replicas are unavailable or disagree, or if the object may be on a node that is down. Nothing is deleted
 because a response is missing. See doc/formats/databases.md. Source: tests/vectors/wire/reconciler.jsonl.
+
+In a container that has been moved to another policy, a misplaced row is that of a write which ended after the move. Its
+object is converted like all others of that container (doc/decisions/0044-bucket-moves.md).
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ from objstore.container.passes.reconcile.plan import (
     step_for,
 )
 from objstore.container.passes.reconcile.settings import ContainerReconcilerSettings
+from objstore.core.errors import DomainError
 from objstore.core.hashing import HashSecrets
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
@@ -47,6 +51,7 @@ from objstore.daemon.pass_ import FAILURES, Counts, PassJob, PassReport, PassSco
 from objstore.db.container.misplaced import QUEUE_ACCOUNT
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed
+from objstore.http.wsgi.moves import MOVES, ConversionResult, MoveService
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.peers.node_client import NodeClient, Reply
 from objstore.peers.queue_rows import QueueRows, Removal, direct_client
@@ -195,6 +200,8 @@ class ContainerReconciler:
             return
         if index == entry.policy_index:
             step = ReconcileStep.POP
+        elif (converted := self._convert_if_moved(entry)) is not None:
+            step = converted
         elif entry.is_delete:
             step = self._repeat_delete(entry, index)
         else:
@@ -210,6 +217,25 @@ class ContainerReconciler:
             )
         if not self._queue.remove(QUEUE_ACCOUNT, entry.queue, [Removal(entry.name, entry.pop_at)]):
             counts[FAILURES] += 1
+
+    def _convert_if_moved(self, entry: MisplacedEntry) -> ReconcileStep | None:
+        """Converts the object as the container-mover would. Returns None if the container has never been moved."""
+        environ = self._client.services()
+        moves: MoveService = environ[MOVES]
+        try:
+            move = moves.read(environ, entry.account, entry.container).info.move
+            if move is None:
+                return None
+            if move.policy == entry.policy_index:
+                return ReconcileStep.POP
+            names = entry.account, entry.container, entry.obj
+            result = moves.convert(environ, names, entry.policy_index, move.policy, None).result
+        except DomainError as error:
+            _log.warning("name=%r problem=%r: not converted; the next pass will retry", entry.path, str(error))
+            return ReconcileStep.FAIL
+        if result is ConversionResult.MISSING:
+            return ReconcileStep.DROP if self._age_s(entry) > self._settings.reclaim_age else ReconcileStep.LATER
+        return ReconcileStep.MOVE if result is ConversionResult.CONVERTED else ReconcileStep.POP
 
     def _repeat_delete(self, entry: MisplacedEntry, index: int) -> ReconcileStep:
         """Repeats in the right policy a DELETE that was sent to the wrong one."""

@@ -257,7 +257,8 @@ class ObjectExpirer:
         """Returns the container's policy, or None if it is unknown or the container may be sharded or guarded.
 
         The objects of a guarded container must go through the proxy, which runs the removal check (authz/removal.py).
-        Those of a container with notification rules are deleted singly too, because each may have an event.
+        Those of a container with notification rules are deleted singly too, because each may have an event, and so are
+        those of a container that is being moved, because either policy can have them.
 
         The result is cached for the pass. If an object is not found in that policy, it and its entry remain for the
         next pass.
@@ -267,7 +268,8 @@ class ObjectExpirer:
             response.discard()
             policy = unsharded_policy(response.status, response.headers)
             info = decode(response.status, response.headers)
-            is_batched = policy is not None and not is_guarded(*names, info) and NOTIFICATIONS not in info.sysmeta
+            is_special = is_guarded(*names, info) or NOTIFICATIONS in info.sysmeta or info.is_moving
+            is_batched = policy is not None and not is_special
             self._policies[names] = policy if is_batched else None
         return self._policies[names]
 

@@ -1,0 +1,1 @@
+"""The container-mover, which moves buckets to other storage policies."""

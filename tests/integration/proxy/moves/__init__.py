@@ -1,0 +1,1 @@
+"""Buckets that are moved to another storage policy while clients use them."""
