@@ -65,6 +65,7 @@ _WITH_VARIABLES = frozenset({"up", "init"})
 _SUBCOMMANDS = {
     "bucket events": "show, set and remove the notification rules of a bucket",
     "bucket lifecycle": "show, set, remove and preview the lifecycle rules of a bucket",
+    "bucket move": "move a bucket to another storage policy while clients use it",
 }
 """Actions of a command that have options of their own. Their modules are in cli/objects/."""
 _OWN_HELP = frozenset({"ls"})

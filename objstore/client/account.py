@@ -119,6 +119,16 @@ class Account:
         response = self.get(f"/{container}", {"access-of": name, "user": user, "limit": "1"})
         return _object(response, "this cluster does not support access reports")
 
+    def bucket_move(self, container: str, policy: str = "", *, starts: bool = False) -> Mapping[str, Any]:
+        """Returns the report about a container's move that doc/api.md describes.
+
+        policy: Adds the plan for a move to this storage policy.
+        starts: Starts that move, unless the plan refuses it.
+        """
+        query, also = {"bucket-move": policy, "limit": "1"}, (HTTPStatus.CONFLICT,)
+        response = self.session.request("POST" if starts else "GET", f"/{container}", query=query, also=also)
+        return _object(response, "this cluster cannot move buckets")
+
     def is_public_bucket(self, container: str) -> bool:
         """Returns whether `objstore bucket` has made a container's objects public, as far as this user can tell."""
         try:

@@ -22,6 +22,8 @@ from objstore.cluster.health.rules import ClusterHealth, HealthProblem
 from objstore.cluster.status.engines import engine_lines
 from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.status.report import status_json
+from objstore.core.names import RESERVED
+from objstore.core.sizes import describe_size
 from objstore.daemon.pass_ import FAILURES
 from objstore.runtime.process.expendable import result_of
 
@@ -234,6 +236,16 @@ def print_cluster_status(
     return EXIT_CODES[worst]
 
 
+def _move_line(move: Mapping[str, Any]) -> str:
+    kind, _, bucket = move["container"].lstrip(RESERVED).rpartition(RESERVED)
+    text = (
+        f"Moving:   {move['account']}/{bucket}{f' ({kind})' if kind else ''} from {move['source']} to {move['target']}"
+    )
+    text += f", {move['objects_left']} objects and {describe_size(move['bytes_left'])} left"
+    text += f"; retrying {move['problem']}" if move["problem"] else ""
+    return text if text.isprintable() else repr(text)[1:-1]
+
+
 def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
     problems = reasons_of(found)
     verdict = (
@@ -249,6 +261,7 @@ def _summary_lines(found: Mapping[str, Any], is_verbose: bool) -> list[str]:
         *policy_lines(found),
         *engine_lines(found.get("engines", ())),
         *events,
+        *map(_move_line, found.get("bucket_moves", ())),
         *_consistency_lines(found),
     ]
 

@@ -38,6 +38,7 @@ example:
   objstore bucket list
   objstore bucket events --help                    rules that send events to webhooks and message brokers
   objstore bucket lifecycle --help                 rules that remove old objects, versions and uploads
+  objstore bucket move --help                      move a bucket to another storage policy
   objstore bucket remove photos                    remove an empty bucket; --force deletes its contents first
 
 Creating a bucket that you already have is not an error, and applies the given settings.

@@ -27,6 +27,7 @@ from objstore.cluster.status.engines import engine_rows
 from objstore.cluster.status.policies import configured_policies, fragment_problems, policy_status
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
+from objstore.daemon.move_reports import MoveReport, move_reports
 from objstore.runtime.process import control
 
 
@@ -38,6 +39,7 @@ class Status:
     daemons: A row for each daemon of each node.
     reasons: The health problems, the most severe first.
     events: The backlogs of the event targets to which this machine delivers, each with its node.
+    moves: The containers that this machine is moving to another storage policy.
     """
 
     supervisor: control.Message
@@ -45,6 +47,7 @@ class Status:
     facts: ClusterSnapshot
     reasons: list[HealthProblem]
     events: list[tuple[str, EventBacklog]] = field(default_factory=list)
+    moves: list[MoveReport] = field(default_factory=list)
 
     @property
     def verdict(self) -> ClusterHealth:
@@ -93,6 +96,7 @@ class Status:
             "requests": asdict(self.impact),
             "totals": self.totals,
             "event_targets": [{**queue._asdict(), "node": node} for node, queue in self.events],
+            "bucket_moves": [move._asdict() for move in self.moves],
         }
 
 
@@ -112,7 +116,17 @@ def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> 
         *late,
     ]
     reasons.sort(key=lambda reason: reason.severity is not ClusterHealth.DATA_AT_RISK)
-    return Status(supervisor, daemons, facts, reasons, events)
+    return Status(supervisor, daemons, facts, reasons, events, _moves(directory, now_s))
+
+
+def _moves(directory: ClusterDirectory, now_s: float) -> list[MoveReport]:
+    """Returns the latest report about each container that is being moved."""
+    found = []
+    for path in recon_directories(directory).values():
+        with suppress(OSError):
+            found += move_reports(recon.read(recon.recon_file(path, "container")), now_s)
+    found.sort(key=lambda move: (move.account, move.container, move.reported_s))
+    return list({(move.account, move.container): move for move in found}.values())
 
 
 def _event_backlogs(directory: ClusterDirectory, now_s: float) -> list[tuple[str, EventBacklog]]:
