@@ -12,6 +12,7 @@
     python -m tests.sim --mix churn --seeds 1..40      the same, for a container that is repeatedly created and deleted
     python -m tests.sim --mix race --seeds 1..40       the same, for one object that all clients keep writing
     python -m tests.sim --mix moves --seeds 1..40      no request may fail when a drive is lost during a ring change
+    python -m tests.sim --mix buckets --seeds 1..10    clients notice nothing while buckets change policy (buckets.py)
     python -m tests.sim --mix locks --faults 3         no locked version is lost, although clocks are ahead (locks.py)
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)

@@ -49,7 +49,7 @@ from objstore.storage.packed.compaction import Compaction
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
-from tests.sim import fragment_mutations, lifecycle
+from tests.sim import buckets, fragment_mutations, lifecycle
 from tests.sim.disk import SimFs
 from tests.sim.host import HOST
 
@@ -288,6 +288,7 @@ MUTATIONS: dict[str, Callable[[], None]] = {
     "intents ignored": _intents_ignored,
     **lifecycle.MUTATIONS,
     **fragment_mutations.MUTATIONS,
+    **buckets.MUTATIONS,
     "one answer": _one_answer,
     "clocks trusted": _clocks_trusted,
     "containers trust clocks": _containers_trust_clocks,

@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import moving, rsync
+from tests.sim import buckets, moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -41,7 +41,7 @@ from tests.support.durability import Shadow
 from tests.support.memory_files import MEMORY, has_attributes
 
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
-JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script}
+JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script, "buckets": buckets.script}
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
 MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", *JUDGED)
 ERASURE_MIXES = ("plain", "accounts", "locks", *JUDGED)
@@ -114,7 +114,9 @@ def run_seed(
     HOST.trace = lambda text: outcome.trace.append(f"{HOST.now_s:.5f} {text.replace(place, '')}")
     world_with = partial(World, root, engine=engine, scheme=scheme)
     try:
-        if mix in JUDGED:
+        if mix == "buckets":
+            _move_buckets(world_with(2, skews_s=(0.0,)), outcome, troubles)
+        elif mix in JUDGED:
             _converse(world_with(skews_s=(0.0,)), outcome, troubles, JUDGED[mix])
         elif mix == "locks":
             _lock(world_with(skews_s=(0.0,)), outcome, troubles)
@@ -215,6 +217,15 @@ def _lock(world: World, outcome: Outcome, names: Sequence[str]) -> None:
         eventlet.sleep(_PAUSE_S)
     outcome.writes = len(clients.versions)
     outcome.problems += clients.problems()
+
+
+def _move_buckets(world: World, outcome: Outcome, names: Sequence[str]) -> None:
+    _start_strong(world, has_moves="moved" in names)
+    operations, problems, outcome.kinds = buckets.BucketMoves(world, outcome.seed, names).run()
+    for operation in operations:
+        HOST.trace(f"told {operation}")
+    outcome.problems += problems
+    outcome.unanswered = sum(not each.is_known for each in operations)
 
 
 def _converse(world: World, outcome: Outcome, names: Sequence[str], script: Script) -> None:
