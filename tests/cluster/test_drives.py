@@ -125,6 +125,9 @@ def test_drives_come_and_go_under_a_client_that_writes_and_reads(tmp_path):
             lambda: partitions(drained) == 0 and objstore(*remove)[0] == 0, "the drained drive is empty and removed"
         )
 
+        # The removal may have moved further replicas, and a drive is not replaced while their partitions are changing.
+        ring_status = ("ring", "status", cluster.directory.root, "--json")
+        client.work_until(lambda: not json.loads(objstore(*ring_status)[1])["steps"], "the last step is complete")
         let_an_hour_pass(cluster)
         change(cluster, "drive", "replace", "n3", "d1", "d9")
         client.work_until(lambda: has_its_share(cluster, "n3", "d9"), "the replacement is filled")

@@ -92,7 +92,7 @@ def test_no_request_fails_when_a_drive_is_lost_while_another_is_added(tmp_path, 
         client = Client(cluster)
         client.fill()
         lost, away = cluster.device_path("n2", "d1"), tmp_path / "away"
-        until(lambda: len(list(cluster.directory.root.glob("nodes/*/d1/votes/[aco]*"))) == 12, "all drives are marked")
+        until(lambda: len(list(cluster.directory.root.glob("nodes/*/d1/votes/[aco]*s"))) == 12, "all are marked")
 
         change(cluster, "drive", "add", "n1", "d2")
         lost.rename(away)

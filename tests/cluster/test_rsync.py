@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 from contextlib import suppress
@@ -13,12 +14,17 @@ import pytest
 from objstore.cluster.local import rsyncd
 from objstore.cluster.local.servers import read_servers
 from objstore.cluster.trust.live_traffic import read_policy
+from objstore.config.cluster import load_cluster
 from objstore.core.timestamp import Timestamp
+from objstore.replication.objects.plan import SMALL_OBJECTS
 from objstore.replication.objects.rsync import RsyncPush
 from objstore.replication.rsync_login import credentials
+from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation
 from tests.support.cluster import Cluster, is_alive, until
+from tests.support.drive_objects import DriveObjects
 from tests.support.objects import LARGE_METADATA, make_address, make_disk_engine, put
+from tests.support.packed import LARGE
 from tests.support.rings import make_device
 
 pytestmark = pytest.mark.cluster
@@ -137,6 +143,27 @@ def test_a_link_that_is_brought_leads_nowhere(cluster, source):
     (source / "bbb").symlink_to("/etc")
     rsync("-rl", "bbb", f"{url(cluster)}/d1/objects/9", cwd=source)
     assert not (target / "bbb" / "passwd").exists()
+
+
+@pytest.mark.long
+def test_the_large_objects_of_a_packed_policy_are_replicated_by_rsync(cluster):
+    """Smaller transfers use ssync, so one partition gets more large objects than that limit."""
+    secrets, ring = load_cluster(cluster.directory.etc).secrets, load(cluster.directory.etc / "object.ring.gz")
+    hashes = {str(number): secrets.digest("AUTH_admin", "c", str(number)) for number in range(20_000)}
+    names = [name for name, digest in hashes.items() if ring.partition(digest) == 33][: SMALL_OBJECTS + 6]
+    bodies = {name: name.encode() + (b"" if name in names[:5] else LARGE) for name in names}
+    assert cluster.request("PUT", "/c")[0] == 201
+    with cluster.killed("n1"):
+        for name, body in bodies.items():
+            assert cluster.request("PUT", f"/c/{name}", body, {"X-Object-Meta-Name": name})[0] == 201
+    arrived = DriveObjects(cluster.device_path("n1"))
+    until(lambda: all(arrived.body(33, hashes[name].hex()) == bodies[name] for name in names), "n1 has all", 120, 0.5)
+    until(lambda: re.search(rf"=object-replicator .* files={SMALL_OBJECTS + 1} .*rsync=1 ", cluster.logs()), "by rsync")
+    assert arrived.packed_count() == 5
+    with cluster.killed("n2"):
+        for name in (names[0], names[-1]):
+            _, headers, body = cluster.request("GET", f"/c/{name}")
+            assert (headers["x-object-meta-name"], body) == (name, bodies[name])
 
 
 @pytest.mark.long
