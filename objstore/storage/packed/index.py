@@ -16,7 +16,7 @@ import errno
 import os
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import chain
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -89,11 +89,13 @@ class Index:
         self._execute = connection.cursor().execute
 
     def __del__(self) -> None:
+        _wait_for_drive(self.path)
         self._connection.close()
 
     @classmethod
     def open(cls, path: str, *, is_writer: bool = False, is_new: bool = False) -> Index:
         uri = f"file:{quote(path)}?mode={'rwc' if is_new else 'rw'}"
+        _wait_for_drive(path)
         try:
             connection = sqlite3.connect(uri, _BUSY_S, isolation_level=None, check_same_thread=False, uri=True)
         except sqlite3.Error as error:
@@ -249,3 +251,13 @@ def _translated(path: str, cause: object) -> OSError:
     if code.startswith(_ENVIRONMENT) or (code.startswith("SQLITE_CANTOPEN") and os.path.exists(path)):
         return OSError(errno.EIO, str(cause), path)
     return IndexDamaged(path, cause)
+
+
+def _wait_for_drive(path: str) -> None:
+    """Makes a harmless change on the index's drive, so that a thread hangs here if the drive does.
+
+    SQLite creates, truncates and removes the -shm file under a mutex of the whole process. A thread that hung there
+    would stop the databases of all other drives too.
+    """
+    with suppress(OSError):
+        os.utime(os.path.dirname(path))
