@@ -174,13 +174,18 @@ class NodeConverter:
         key = name, policy.index
         before = self._progress[key]
         try:
-            if before.is_finished and not self._has_leftovers(name, policy):
+            # A request that overlaps the removal of the log creates an empty one. So a drive is finished only by a
+            # pass that begins without a log, after a pause.
+            had_log = self._has_leftovers(name, policy)
+            if before.is_finished and not had_log:
                 return False
             for progress in conversion_pass(self._engines[policy.index], name, policy.index, before):
-                is_finished = progress.is_finished and not self._has_leftovers(name, policy)
+                is_finished = progress.is_finished and not had_log and not self._has_leftovers(name, policy)
                 self._progress[key] = replace(progress, is_finished=is_finished)
                 if self._stopping.is_set():
                     return False
+            if had_log and not self._has_leftovers(name, policy):
+                return False
         except (DomainError, OSError) as error:
             self._progress[key] = replace(self._progress[key], is_finished=False, problem=str(error))
         after = self._progress[key]
@@ -191,7 +196,6 @@ class NodeConverter:
         return not after.problem and (after.moved != before.moved or bool(before.next_partition))
 
     def _has_leftovers(self, name: str, policy: Policy) -> bool:
-        """Returns whether the target engine would refuse the drive."""
-        return policy.convert_to == FILE_ENGINE and DriveDirectories(self._devices.path(name)).has_packed_records(
-            policy.index
-        )
+        """Returns whether the drive has a log, even an empty one, that the target engine does not use."""
+        log = DriveDirectories(self._devices.path(name)).packed(policy.index)
+        return policy.convert_to == FILE_ENGINE and os.path.lexists(log)
