@@ -52,9 +52,10 @@ def python_with(client: str) -> Path:
     requirements = REQUIREMENTS / f"{client}.txt"
 
     def pip_install(folder: Path) -> None:
-        run([sys.executable, "-m", "venv", str(folder)])
-        python = str(folder / "bin" / "python")
-        run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", str(requirements)])
+        # Installing another pip and compiling modules that no test imports would take most of the time.
+        run([sys.executable, "-m", "venv", "--without-pip", str(folder)])
+        pip = [sys.executable, "-m", "pip", "--python", str(folder / "bin" / "python"), "--disable-pip-version-check"]
+        run([*pip, "install", "--quiet", "--no-compile", "-r", str(requirements)])
 
     return installed(client, requirements.read_bytes(), pip_install) / "bin" / "python"
 
