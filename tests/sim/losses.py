@@ -47,6 +47,15 @@ class Losses:
             self.kinds["proxy killed before a row"] = self._kill_proxy_before_row
         self.weights = dict.fromkeys(self.kinds, _WEIGHT)
 
+    def finish(self) -> None:
+        """Injects the faults whose effects a later write of the same name would hide."""
+        if self._world.store.diskfile_module:
+            self._world.heal()
+            eventlet.sleep(_ROWS_SAFE_S)
+            for node in self._world.nodes:
+                node.run_pass("object-updater")  # An abandoned intent marker would recover the row too.
+            self._kill_proxy_before_row()
+
     def _rot(self) -> None:
         """Corrupts a file, and has clients read that object before any auditor does."""
         damaged = self._faults.flip()
@@ -74,7 +83,7 @@ class Losses:
 
     def _kill_proxy_before_row(self) -> None:
         """Kills a proxy after the records of a write were stored, and before it has sent the row."""
-        proxy, send_row, stopped = self._clients.any_proxy(), BatchedWrite._send_row, []
+        proxy, send_row, stopped = self._clients.any_proxy(), BatchedWrite.send_row, []
 
         def stop(*arguments: Any) -> Any:
             if current_process() is proxy.process and not stopped:
@@ -88,7 +97,7 @@ class Losses:
                 if not stopped:
                     self._clients.put(proxy, may_expire=False)
 
-        BatchedWrite._send_row = stop
+        BatchedWrite.send_row = stop
         writing = eventlet.spawn(write)
         while not stopped and not writing.dead:
             eventlet.sleep(0.1)

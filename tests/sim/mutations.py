@@ -30,6 +30,7 @@ from objstore.object.passes.replicate import handoff
 from objstore.object.passes.replicate.transfer import ObjectTransfers, TransferResult
 from objstore.object.passes.update.unreported import UnreportedRows
 from objstore.object.updates.container_updates import ContainerUpdates
+from objstore.object.updates.held_rows import HeldRows
 from objstore.proxy.consistency import database_timestamps
 from objstore.proxy.filter_services.event_queues import EventQueues
 from objstore.proxy.handlers import object_change
@@ -46,6 +47,7 @@ from objstore.storage.files.engine import DiskEngine
 from objstore.storage.memory.engine import MemoryEngine
 from objstore.storage.packed.batch import RecordWrites
 from objstore.storage.packed.compaction import Compaction
+from objstore.storage.packed.recovery import Recovery
 from objstore.storage.promises import WriteAdmission
 from objstore.storage.reclaim import CleaningRules
 from objstore.wire.consistency.times import DatabaseDigest
@@ -268,9 +270,19 @@ def _batch_unsynced() -> None:
     RecordWrites.finish = unsynced
 
 
+def _held_rows_dropped() -> None:
+    """An object server forgets a row that the proxy has not confirmed."""
+    HeldRows._defer = lambda self, batch: batch.change.end()
+
+
+def _lost_records_unnoticed() -> None:
+    """A drive that has lost records stays in sync."""
+    Recovery._mark_stale = lambda self: None
+
+
 def _rows_confirmed_unsent() -> None:
     """The proxy confirms a row to the object servers although it has not sent it."""
-    BatchedWrite._send_row = lambda self, channels, fields: list(self._plan.rows.members)
+    BatchedWrite.send_row = lambda self, channels, fields: list(self._plan.rows.members)
 
 
 def _compaction_copies_nothing() -> None:
@@ -280,6 +292,8 @@ def _compaction_copies_nothing() -> None:
 
 MUTATIONS: dict[str, Callable[[], None]] = {
     "batch unsynced": _batch_unsynced,
+    "held rows dropped": _held_rows_dropped,
+    "lost records unnoticed": _lost_records_unnoticed,
     "rows confirmed unsent": _rows_confirmed_unsent,
     "compaction copies nothing": _compaction_copies_nothing,
     "own clock ends retention": _own_clock_ends_retention,

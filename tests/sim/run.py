@@ -17,7 +17,7 @@ import eventlet
 
 from objstore.core.policy import ErasureScheme
 from objstore.replication import backfill
-from tests.sim import buckets, moving, rsync
+from tests.sim import buckets, lost_write, moving, rsync
 from tests.sim.checks import Checks
 from tests.sim.clients import ACCOUNT, Clients
 from tests.sim.conversation import Conversation, Script, churn, race, script
@@ -43,7 +43,7 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script, "buckets": buckets.script}
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
-MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", *JUDGED)
+MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", *JUDGED)
 ERASURE_MIXES = ("plain", "accounts", "locks", *JUDGED)
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 _PAUSE_S = 61.0
@@ -124,6 +124,9 @@ def run_seed(
             scenario = EventScenario(world_with(skews_s=(0.0,)))
             outcome.problems += scenario.play(clients, requests, faults)
             outcome.writes = scenario.acknowledged_count
+        elif mix == "lost-write":
+            _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
+            outcome.problems += lost_write.play(world)
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:
@@ -168,6 +171,8 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
     running.append(eventlet.spawn(faults.run, fault_count, 3.0))
     for each in running:
         each.wait()
+    if mix == "deep":
+        losses.finish()
     HOST.trace("heal")
     world.heal()
     eventlet.sleep(_PAUSE_S)

@@ -69,6 +69,8 @@ MOVES_CAUGHT_BY = {"old replicas leave at once": "1..20"}
 """Mutations with which requests fail during a planned change, and seeds."""
 PACKED_CAUGHT_BY = {
     "batch unsynced": ("deep", "1..40"),
+    "held rows dropped": ("deep", "1..20"),
+    "lost records unnoticed": ("lost-write", "1..20"),
     "rows confirmed unsent": ("plain", "1..20"),
     "compaction copies nothing": ("plain", "1..20"),
 }
@@ -136,6 +138,12 @@ def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
 )
 def test_strong_consistency_holds_on_the_packed_engine(mix, faults):
     passes("--engine", "packed", "--mix", mix, "--faults", faults, "--seeds", "1..6", "--jobs", "2")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("engine", ["files", "packed"])
+def test_a_drive_that_has_lost_a_write_is_not_trusted(engine):
+    assert "12 seeds, 0 failed" in passes("--engine", engine, "--mix", "lost-write", "--seeds", "1..12")
 
 
 @pytest.mark.long
