@@ -70,6 +70,7 @@ _POSTED, _DELETED = "meta", "ts"
 _NO_INDEX = "-"
 _COMMITTED_INDEX = re.compile(r"#\d+#d")
 _SETTLED = re.compile(rf"[^#,]+#(,[^#,]+#{_POSTED})?\Z")
+_WITH_OBJECT = (200, 206)
 _MD5 = re.compile(r"[0-9a-f]{32}\Z")
 
 
@@ -176,6 +177,8 @@ class FragmentVersions(NamedTuple):
     def _of_swift(cls, status: int, headers: Mapping[str, str]) -> FragmentVersions:
         changed = timestamp_in(headers, CHANGED)
         if FRAGMENTS not in headers:
+            if WRITTEN in headers and status in _WITH_OBJECT:
+                raise ValueError("the response has an object, but lists no fragments")
             return cls(deleted=changed if status == CommitResult.MISSING.value and changed.is_set() else None)
         committed = timestamp_in(headers, DURABLE)
         listed = [(Timestamp.parse(at), indexes) for at, indexes in json.loads(headers[FRAGMENTS]).items()]
