@@ -10,11 +10,12 @@ from objstore.cli.terminal import CommandError
 from objstore.cli.tools.account_audit import main, parse_path
 from objstore.cli.tools.replica_probe import ReplicaProbe, tool_client, where
 from objstore.config.cluster import load_cluster
+from objstore.core.policy import ErasureScheme
 from objstore.ring.formats.ring_file import load, save
 from objstore.ring.model import Ring
 from objstore.runtime.clock import SystemClock
 from tests.support.ports import PortBlock
-from tests.support.storage_nodes import StorageNodes
+from tests.support.storage_nodes import StorageNodes, eventually
 
 
 @pytest.fixture
@@ -151,3 +152,20 @@ def test_rings_and_usage(nodes, proxy, tmp_path):
     (nodes.directory / "container.ring.gz").write_bytes(b"cut")
     code, _, error = run(nodes, "AUTH_a")
     assert (code, "container.ring.gz" in error) == (78, True)
+
+
+@pytest.mark.parametrize("engine", ["", "egg:objstore#packed"], ids=["files", "packed"])
+def test_fragments_are_compared_by_their_object_and_verified_by_their_checksums(tmp_path, engine):
+    with StorageNodes(tmp_path, nodes=4, engine=engine, scheme=ErasureScheme(2, 2)) as nodes:
+        proxy = nodes.proxy()
+        assert (proxy.put("/v1/AUTH_a/c").status, proxy.put("/v1/AUTH_a/c/o", body=bytes(2_500_000)).status) == (
+            201,
+            201,
+        )
+        eventually(lambda: all("#d" in each.name for node in range(4) for each in data(nodes, node)), "it is committed")
+        assert audit(nodes, "AUTH_a", "-d")[1]["problems"] == []
+        with data(nodes, 1)[0].open("r+b") as file:
+            file.seek(1000)
+            file.write(b"rot")
+        (problem,) = audit(nodes, "AUTH_a", "-d")[1]["problems"]
+        assert problem["where"].endswith("/sd1")
