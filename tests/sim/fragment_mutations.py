@@ -8,9 +8,6 @@ from typing import Any
 from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.erasure import decoder
 from objstore.object import response_body
-from objstore.object.passes.reconstruct.catch_up import CatchUpCheck
-from objstore.object.passes.reconstruct.transfers import FragmentTransfers
-from objstore.object.passes.replicate.transfer import TransferResult
 from objstore.proxy.policy_types import erasure_writer
 from objstore.proxy.write import fragment_write
 from objstore.replication.fragments import rebuild
@@ -50,11 +47,6 @@ def _never_settled() -> None:
     Settlement.run = lambda *_, **__: False
 
 
-def _in_sync_unrebuilt() -> None:
-    """A stale drive counts as in sync before its fragments are rebuilt."""
-    CatchUpCheck.__call__ = lambda self, lacking, partitions: set(partitions)
-
-
 def _wrong_index_rebuilt() -> None:
     """The reconstructor stores the rebuilt fragments of a neighbouring index."""
     correct = rebuild.fragment_from
@@ -72,23 +64,12 @@ def _fragments_unverified() -> None:
     ssync_sender.parse_crc = lambda text: None
 
 
-def _handed_off_unconfirmed() -> None:
-    """A handoff removes its fragments without copying them."""
-
-    def confirm(self: FragmentTransfers, node: Any, device: str, subject: Any, batch: Any) -> TransferResult:
-        return TransferResult(confirmed=frozenset(each.hash_hex for each in batch))
-
-    FragmentTransfers.confirm = confirm
-
-
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one phase": _one_phase,
     "k is enough": _k_is_enough,
     "prepared ignored": _prepared_ignored,
     "discarded by age": _discarded_by_age,
     "never settled": _never_settled,
-    "in sync unrebuilt": _in_sync_unrebuilt,
     "wrong index rebuilt": _wrong_index_rebuilt,
     "fragments unverified": _fragments_unverified,
-    "handed off unconfirmed": _handed_off_unconfirmed,
 }

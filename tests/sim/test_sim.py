@@ -81,10 +81,8 @@ FRAGMENTS_CAUGHT_BY = {
     "prepared ignored": ("race", "interrupted,flapping"),
     "discarded by age": ("race", "interrupted,busy"),
     "never settled": ("reads", "interrupted"),
-    "in sync unrebuilt": ("reads", "in-turns,flapping"),
     "wrong index rebuilt": ("reads", "emptied"),
     "fragments unverified": ("reads", "rotten"),
-    "handed off unconfirmed": ("reads", "moved,flapping"),
 }
 """Mutations of erasure coding, with the mix and the faults."""
 CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")

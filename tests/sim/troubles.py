@@ -9,9 +9,11 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Collection, Sequence
 from itertools import cycle, product
+from typing import Any
 
 import eventlet
 
+from objstore.object.context import ObjectContext
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import RECONSTRUCTOR, REPLICATORS, Node
@@ -26,8 +28,8 @@ RINGS_KNOWN_S = 6.0
 _PASSES = ("object-replicator", "container-replicator", "object-updater", "account-replicator", "container-updater")
 _BETWEEN_PASSES_S = 4.0
 _PASSES_TO_CATCH_UP = 4
-_PUT_S = (0.005, 0.01, 0.02)
-"""Typical times after which a PUT is committed."""
+_PREPARE_S = 0.004
+"""The usual time from the arrival of a PUT's first fragment to its commits."""
 _LAST_MESSAGES_S = 0.004
 _ROTTEN = 4
 _PASSES_TO_MOVE, _BETWEEN_PASSES_TO_MOVE_S = 3, 21.0
@@ -227,7 +229,7 @@ class Troubles:
         network = self._world.network
 
         def kill(proxy: Proxy) -> None:
-            deaf = chance.sample(self._world.nodes, chance.randrange(len(self._world.nodes)))
+            deaf = chance.sample(self._world.nodes, len(self._world.nodes) - chance.choice((0, 1, 1, 2, 3)))
             pairs = {(proxy.name, node.name) for node in deaf} - network.blocked
             network.blocked |= pairs
             eventlet.sleep(_LAST_MESSAGES_S)
@@ -241,9 +243,16 @@ class Troubles:
 
         def on_put(proxy: Proxy) -> None:
             if chance.random() < self.interruption_rate:
-                eventlet.spawn_after(chance.uniform(0, chance.choice(_PUT_S)), kill, proxy)
+                chosen[:] = [proxy]
 
-        self._world.on_put = on_put
+        def on_prepare(*arguments: Any, **options: Any) -> Any:
+            if chosen:
+                HOST.hub.schedule_plainly(chance.uniform(0, _PREPARE_S), eventlet.spawn, kill, chosen.pop())
+            return describe(*arguments, **options)
+
+        chosen: list[Proxy] = []
+        describe = ObjectContext.fragment
+        self._world.on_put, ObjectContext.fragment = on_put, on_prepare
 
     def second_down(self, chance: random.Random) -> None:
         """Cuts the power of a node other than the victim, so that two may be away at once."""

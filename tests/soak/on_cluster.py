@@ -68,6 +68,7 @@ def configure(set_: Callable[..., None]) -> None:
         set_(daemon, "interval", interval, kind=daemon.partition("-")[0])
     set_("container-updater", "tell_again_after", 2, kind="container")
     set_("object-reconstructor", "commit_window", 3, kind="object")
+    set_("object-auditor", "cpu_percent", 0, kind="object")  # A busy process would use up its share at once.
     set_("object-auditor", "files_per_second", 0, kind="object")
     set_("app:proxy-server", "error_suppression_interval", 1)
 
