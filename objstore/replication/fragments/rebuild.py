@@ -191,19 +191,20 @@ class ArchiveRebuild:
     def _open(self, nodes: Sequence[ReplicaLocation]) -> None:
         offset = self._decoder.layout.archive_offset(self._number)
         headers = [preferences_header([Preference(self._local.fragment.timestamp, self._indexes())])]
-        headers += [("Range", f"bytes={offset}-")] if offset else []
+        # A server does not verify a range. That saves it a second read of what is verified here anyway.
+        headers.append(("Range", f"bytes={offset}-"))
         waiting = [self._calls.start_get(node, self._local.subject, headers) for node in nodes]
         deadline_s = green.monotonic() + self._calls.timeout_s
         try:
             while completed := wait_for_completed(waiting, deadline_s):
                 for exchange in completed:
                     waiting.remove(exchange)
-                    self._accept(exchange, HTTPStatus.PARTIAL_CONTENT if offset else HTTPStatus.OK)
+                    self._accept(exchange)
         finally:
             for exchange in waiting:
                 exchange.abort(PeerTimedOut("no response to GET"))
 
-    def _accept(self, exchange: BackendExchange, status: int) -> None:
+    def _accept(self, exchange: BackendExchange) -> None:
         head, node = exchange.head, exchange.node
         if head is None:
             return
@@ -213,7 +214,7 @@ class ArchiveRebuild:
             and head.headers.get(OBJECT_ETAG) == self._local.headers[OBJECT_ETAG]
         )
         indexes = set(map(str, set(range(self._decoder.layout.scheme.fragment_count)) - self._indexes()))
-        if head.status == status and is_same_write and text in indexes:
+        if head.status == HTTPStatus.PARTIAL_CONTENT and is_same_write and text in indexes:
             self._sources[int(text)] = exchange
             return
         exchange.discard()
