@@ -311,6 +311,11 @@ def test_erasure_coded_objects_survive_interrupted_writes_a_lost_drive_and_a_new
 
 
 @pytest.mark.long
+def test_an_object_that_a_read_has_rolled_forward_still_expires():
+    passes("--scheme", "2+2", "--mix", "accounts", "--engine", "packed", "--seed", "1")
+
+
+@pytest.mark.long
 def test_erasure_coded_objects_survive_every_mix_on_both_engines():
     command = [sys.executable, "-m", "tests.sim.campaign", "--seeds", "88", "--jobs", "2"]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S)

@@ -55,6 +55,7 @@ from objstore.proxy.write.update_targets import (
     Servers,
     assign_targets,
     assign_targets_backwards,
+    for_every_slot,
     slots_with_server,
     target_headers,
 )
@@ -335,12 +336,14 @@ class ObjectChanges:
 
         def requests(servers: Servers) -> list[BackendRequest]:
             cleaners = slots_with_server(servers)[: max(_QUEUE_CLEANERS, quorum_size(len(servers)))]
+            is_coded = place.policy is not None and place.policy.erasure is not None
+            targets = _row_headers(rows.ring, rows.partition, tuple(servers), replicated, is_coded)
             found = [
                 [*common, *row] if is_set else [*common, *row, (_CLEANS, "t" if slot in cleaners else "f")]
-                for slot, row in enumerate(_row_headers(rows.ring, rows.partition, tuple(servers), replicated))
+                for slot, row in enumerate(targets)
             ]
             if queue is not None:
-                self._add_queue(found, queue, servers, replicated)
+                self._add_queue(found, queue, servers, replicated, is_coded)
             return [BackendRequest(method, place.path, headers, body) for headers in found]
 
         if change.policy_index in self._services.batched_policies and change.container.sharding_state in UNSHARDED:
@@ -354,21 +357,25 @@ class ObjectChanges:
             return self._services.container_place(*change.names[:2]), [state]
         return self._services.container_place(*shard.split("/")), [state, of_shard(shard)]
 
-    def _add_queue(self, found: list[Headers], queue: str, servers: Servers, replicated: bool) -> None:
+    def _add_queue(self, found: list[Headers], queue: str, servers: Servers, replicated: bool, is_coded: bool) -> None:
         place = self._services.container_place(self._services.expiry_queue.account, queue)
-        for headers, nodes in zip(found, assign_targets_backwards(place.primaries, servers), strict=True):
+        assigned = assign_targets_backwards(place.primaries, servers)
+        for headers, nodes in zip(
+            found, for_every_slot(assigned, place.primaries) if is_coded else assigned, strict=True
+        ):
             headers.append((title(QUEUE_CONTAINER), queue))
             headers += target_headers(QUEUE, place.partition, nodes, use_replication=replicated)
 
 
 @lru_cache(maxsize=1024)
 def _row_headers(
-    ring: Ring, partition: int, servers: tuple[ReplicaLocation | None, ...], replicated: bool
+    ring: Ring, partition: int, servers: tuple[ReplicaLocation | None, ...], replicated: bool, is_coded: bool
 ) -> list[Headers]:
     """Returns the container update targets of each server. They are the same for many objects of a container."""
+    assigned = assign_targets(ring.members(partition), servers)
     return [
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
-        for nodes in assign_targets(ring.members(partition), servers)
+        for nodes in (for_every_slot(assigned, ring.primaries(partition)) if is_coded else assigned)
     ]
 
 

@@ -27,13 +27,16 @@ class FragmentRepair:
     use_replication: bool
 
     def commit(self, step: CommitStep, *, is_committed_elsewhere: bool) -> None:
-        """Commits a version. The members send its row, because the proxy of its PUT may have failed."""
+        """Commits a version. The members send its row, because the proxy of its PUT may have failed.
+
+        They also keep their rows for the updater, because only they know whether the expiry queue needs one.
+        """
         place, nodes = self.place, [self.calls.nodes[member] for member in step.members]
         account, container, _ = backend_path(f"/-{unquote(place.path, 'latin-1')}", 5, 5).of_object
         rows = self.services.container_place(account, container)
         headers = [
             *self.calls.how_new.headers,
-            *commit_headers(step.timestamp, is_forced=is_committed_elsewhere),
+            *commit_headers(step.timestamp, is_forced=is_committed_elsewhere, keeps_row=True),
             *target_headers(CONTAINER, rows.partition, rows.members, use_replication=self.use_replication),
             ("Content-Length", "0"),
         ]

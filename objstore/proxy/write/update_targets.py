@@ -84,6 +84,17 @@ def assign_targets_backwards(nodes: Sequence[ReplicaLocation], servers: Servers)
     return assigned
 
 
+def for_every_slot(
+    assigned: list[list[ReplicaLocation]], nodes: Sequence[ReplicaLocation]
+) -> list[list[ReplicaLocation]]:
+    """Gives a target to each slot that has none.
+
+    An erasure-coded object has more members than its container has replicas. A write that only one of them completes
+    spreads to the others without rows, so each must send one.
+    """
+    return [targets or [nodes[slot % len(nodes)]] for slot, targets in enumerate(assigned)]
+
+
 def _is_colocated(server: ReplicaLocation | None, node: ReplicaLocation) -> bool:
     """Returns whether both are on the same node."""
     return server is not None and server.device.machine == node.device.machine

@@ -1,4 +1,4 @@
-from objstore.proxy.write.update_targets import assign_targets, assign_targets_backwards
+from objstore.proxy.write.update_targets import assign_targets, assign_targets_backwards, for_every_slot
 from tests.support.rings import make_ring
 
 NODES = make_ring().primaries(0)
@@ -43,3 +43,7 @@ def test_without_any_server_targets_are_dealt_over_all_slots():
 def test_expiry_targets_are_dealt_from_the_last_server_backwards():
     assert assign_targets_backwards(NODES, ELSEWHERE[:3]) == [[NODES[2]], [NODES[1]], [NODES[0]]]
     assert assign_targets_backwards(NODES, [*ELSEWHERE[:2], None]) == [[NODES[1]], [NODES[0], NODES[2]], [NODES[0]]]
+
+
+def test_every_member_of_an_erasure_coded_partition_gets_a_target():
+    assert for_every_slot([["a"], [], ["b", "c"], []], ["a", "b", "c"]) == [["a"], ["b"], ["b", "c"], ["a"]]
