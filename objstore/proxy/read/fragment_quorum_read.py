@@ -71,9 +71,9 @@ class FragmentQuorumRead:
         return self._agreed(is_thorough) if is_strong else self._newest()
 
     def holders_first(self, timestamp: Timestamp) -> list[ReplicaLocation]:
-        """Returns the members in read order, except that those which lack a version come last."""
-        lacking = {member for member, versions in self.versions.items() if not versions.indexes(timestamp)}
-        return sorted(self.nodes, key=lambda node: node.index in lacking)
+        """Returns the members in read order: first those that have a version, and last those that lack it."""
+        ranks = {member: -1 if versions.indexes(timestamp) else 1 for member, versions in self.versions.items()}
+        return sorted(self.nodes, key=lambda node: ranks.get(node.index or 0, 0))
 
     def close(self) -> None:
         self._calls.close()

@@ -13,6 +13,7 @@ from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.update_targets import target_headers
 from objstore.wire.fragments import COMMIT, commit_headers
+from objstore.wire.object_change import NEXT_PART_POWER
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.update_targets import CONTAINER
 
@@ -40,6 +41,8 @@ class FragmentRepair:
             *target_headers(CONTAINER, rows.partition, rows.members, use_replication=self.use_replication),
             ("Content-Length", "0"),
         ]
+        if place.ring.next_part_power is not None:
+            headers.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
         request = BackendRequest(COMMIT, place.path, headers)
         commits = self.services.primary_calls(place, request, self.use_replication, nodes)
         commits.send_all(request)

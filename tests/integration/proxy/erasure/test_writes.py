@@ -167,6 +167,36 @@ def test_competing_writers_and_readers_all_succeed(site, away):
     assert site.listing() == row_of(site.get().body)
 
 
+@pytest.mark.parametrize("failed, status", [((1,), 201), ((1, 2), 503)], ids=str)
+def test_an_upload_survives_the_loss_of_one_server_in_mid_body(tmp_path, failed, status):
+    with running(tmp_path, 2, 2) as nodes:
+        site, body = Site(nodes), body_of(LARGE)
+        site.put(OLD)
+
+        def chunks():
+            yield body[: 3 * SEGMENT]
+            for index in failed:
+                nodes.cut(site.holders[index], "object", restart=True)
+            yield body[3 * SEGMENT :]
+
+        assert site.put(b"", chunks=chunks()).status == status
+        expected = body if status == 201 else OLD
+        assert (site.get(without=(0,)).body, site.listing()) == (expected, row_of(expected))
+
+
+@pytest.mark.long
+def test_requests_go_around_frozen_servers(tmp_path):
+    with running(tmp_path, 2, 2) as nodes:
+        site, body = Site(nodes), body_of(LARGE)
+        site.put(body)
+        nodes.stop(site.holders[0], ("object",))
+        assert site.get().body == body
+        assert (site.put(OLD).status, site.proxy.get(site.path).body) == (201, OLD)
+        assert site.put(body).status == 201
+        nodes.stop(site.holders[1], ("object",))
+        assert site.proxy.get(site.path).body == body
+
+
 def test_an_expired_object_is_gone(site):
     site.put(OLD, {"x-timestamp": "1000000000.00000", "x-delete-at": "4000000000"})
     assert site.get().status == 200
