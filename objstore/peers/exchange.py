@@ -67,7 +67,7 @@ def _device_prefix(device: str) -> str:
     return f"/{quote(device)}"
 
 
-class LocalFile(Protocol):
+class CachedFile(Protocol):
     """An open file on this node (peers/local/open_archive.py)."""
 
     @property
@@ -88,7 +88,7 @@ class LocalResponse:
 
     head: ResponseHead
     body: bytes
-    file: LocalFile | None = None
+    file: CachedFile | None = None
 
     def read_all(self, limit_bytes: int, timeout_s: float) -> bytes:
         return self.body

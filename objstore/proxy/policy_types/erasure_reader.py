@@ -23,7 +23,7 @@ from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, BackendRe
 from objstore.proxy.policy_types.interface import ObjectReadResult
 from objstore.proxy.read.decoded_body import DecodedBody
 from objstore.proxy.read.fragment_quorum_read import FragmentQuorumRead, fragment_order
-from objstore.proxy.read.fragment_sources import FragmentSources, StoredVersion
+from objstore.proxy.read.fragment_sources import ArchiveVersion, FragmentSources
 from objstore.proxy.read.object_body import BodyLost
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
@@ -168,7 +168,7 @@ class ErasureReader:
         exchanges: The responses that may have fragments. They are removed from the list if they are taken over.
         nodes: As in FragmentSources.
         """
-        version = StoredVersion.of(head.headers)
+        version = ArchiveVersion.of(head.headers)
         if version is None:
             return None
         headers = _object_headers(head, version)
@@ -227,7 +227,7 @@ def _describes(head: ResponseHead, times: ReplicaTimes) -> bool:
     return timestamp_in(head.headers, WRITTEN) == times.data
 
 
-def _object_headers(head: ResponseHead, version: StoredVersion) -> dict[str, str]:
+def _object_headers(head: ResponseHead, version: ArchiveVersion) -> dict[str, str]:
     """Returns the headers of an archive as a server with the whole object would send them."""
     headers = {
         key: value for key, value in head.headers.items() if not (key in _OF_THE_ARCHIVE or is_fragment_header(key))
@@ -239,7 +239,7 @@ def _object_headers(head: ResponseHead, version: StoredVersion) -> dict[str, str
 
 
 def _without_body(
-    method: str, header: Header, headers: dict[str, str], version: StoredVersion
+    method: str, header: Header, headers: dict[str, str], version: ArchiveVersion
 ) -> ObjectReadResult | tuple[int, Sequence[bytes | ByteSpan]]:
     """Evaluates conditions and ranges. Returns a response that needs no fragment, or a status and a body's parts."""
     size, etag = version.layout.size, compared_etag(header, headers, version.etag)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from objstore.http.client.api import PeerBroken
 from objstore.http.status import HTTPStatus
-from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, LocalFile, LocalResponse
+from objstore.peers.exchange import SMALL_BODY_BYTES, BackendExchange, CachedFile, LocalResponse
 from objstore.ring.model import ReplicaLocation
 from objstore.wire.fragments import FRAGMENT_INDEX
 
 
-class ResponseSource:
+class RemoteSource:
     """The unread part of a server's response, which is the archive from `position` up to but excluding `stop`."""
 
     __slots__ = ("_buffer", "_exchange", "_position", "_stop", "index", "node")
@@ -52,7 +52,7 @@ class LocalSource:
     def __init__(self, node: ReplicaLocation, index: int, response: LocalResponse) -> None:
         self.node = node
         self.index = index
-        self.file: LocalFile | None = response.file
+        self.file: CachedFile | None = response.file
         self._body = response.body
         self._buffer: memoryview | None = None
 
@@ -70,7 +70,7 @@ class LocalSource:
             self.file.close()
 
 
-ArchiveSource = ResponseSource | LocalSource
+ArchiveSource = RemoteSource | LocalSource
 
 
 def source_of(exchange: BackendExchange) -> ArchiveSource | None:
@@ -87,4 +87,4 @@ def source_of(exchange: BackendExchange) -> ArchiveSource | None:
     connection: object = exchange.connection
     if isinstance(connection, LocalResponse):
         return LocalSource(exchange.node, int(index), connection)
-    return ResponseSource(exchange, int(index), int(first), int(first) + head.length)
+    return RemoteSource(exchange, int(index), int(first), int(first) + head.length)

@@ -38,7 +38,7 @@ _COMBINATIONS_MAX = 64
 """How many sets of k fragments are tried if a set is bad and the culprit is unknown."""
 
 
-class StoredVersion(NamedTuple):
+class ArchiveVersion(NamedTuple):
     """The values that all archives of one write share."""
 
     timestamp: Timestamp
@@ -46,7 +46,7 @@ class StoredVersion(NamedTuple):
     layout: Layout
 
     @classmethod
-    def of(cls, headers: Mapping[str, str]) -> StoredVersion | None:
+    def of(cls, headers: Mapping[str, str]) -> ArchiveVersion | None:
         """Parses the headers of an archive. Returns None if they do not describe one."""
         try:
             layout = Layout(_scheme(headers[SCHEME], headers[SEGMENT_SIZE]), int(headers[OBJECT_LENGTH]))
@@ -78,7 +78,7 @@ class FragmentSources:
         place: RingLocation,
         request: BackendRequest,
         use_replication: bool,
-        version: StoredVersion,
+        version: ArchiveVersion,
         nodes: Callable[[], Sequence[ReplicaLocation]],
     ) -> None:
         self._services = services
@@ -98,7 +98,7 @@ class FragmentSources:
         source = source_of(exchange)
         if source is None:
             exchange.let_go(self._place.settings.recoverable_node_timeout)
-        elif StoredVersion.of(exchange.head.headers) != self._version or source.index in self._indexes():
+        elif ArchiveVersion.of(exchange.head.headers) != self._version or source.index in self._indexes():
             source.close()
         else:
             self._sources.append(source)

@@ -91,7 +91,8 @@ class FragmentUpload(StreamedUpload):
             head = chunk_head(len(header) + sum(map(len, payload))) if is_chunked else b""
             before, last = self._withheld[sink] + head + header, payload[-1]
             self._withheld[sink] = bytes(last[-_WITHHELD_BYTES:]) + _CRLF * is_chunked
-            return [piece for piece in (before, *payload[:-1], last[:-_WITHHELD_BYTES]) if piece]
+            sent = last[:-_WITHHELD_BYTES]
+            return [before, *payload[:-1], sent] if sent else [before, *payload[:-1]]
 
         sinks.push(pieces)
 
