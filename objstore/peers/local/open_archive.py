@@ -8,7 +8,7 @@ from objstore.storage.body import StoredBody
 
 
 class OpenArchive:
-    """A CachedFile (peers/exchange.py). `closer` is a pool for close(), which waits for the disk if the file is gone."""
+    """A CachedFile (peers/exchange.py). `closer` runs close(), which waits for the disk if the file is gone."""
 
     __slots__ = ("_body", "_closer")
 

@@ -8,7 +8,7 @@ import pytest
 
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.layout import fragment_size
-from tests.support.storage_nodes import STRONG, StorageNodes
+from tests.support.storage_nodes import StorageNodes
 
 SEGMENT = 20_000
 SMALL, LARGE = 3000, 10 * SEGMENT + 7
@@ -85,7 +85,7 @@ class Site:
 @contextmanager
 def running(directory, data_count, parity_count, *, spare=0, engine=""):
     scheme = ErasureScheme(data_count, parity_count, segment_size=SEGMENT)
-    settings = STRONG | {"error_suppression_limit": "1000"}
+    settings = {"consistency": "strong", "error_suppression_limit": "1000"}
     with StorageNodes(directory, scheme.fragment_count + spare, engine=engine, scheme=scheme, **settings) as nodes:
         yield nodes
 

@@ -9,6 +9,7 @@ import pytest
 from objstore.erasure.layout import fragment_size
 from objstore.proxy.read.object_body import BodyLost
 from tests.integration.proxy.erasure.conftest import LARGE, SEGMENT, SMALL, Site, body_of, running
+from tests.support.storage_nodes import STRONG
 
 BODY = body_of(LARGE)
 ETAG = hashlib.md5(BODY).hexdigest()
@@ -127,10 +128,11 @@ def test_a_body_ends_early_rather_than_with_wrong_bytes(site):
     assert b"".join(received) == big[20000:100000]
 
 
-@pytest.mark.parametrize("counts", [(2, 2), pytest.param((4, 2), marks=pytest.mark.long)], ids=str)
+@pytest.mark.long
+@pytest.mark.parametrize("counts", [(2, 2), (4, 2)], ids=str)
 def test_a_read_continues_when_two_servers_fail_in_mid_body(tmp_path, counts):
     with running(tmp_path, *counts) as nodes:
-        site, big = Site(nodes), body_of(counts[0] * 12 << 20)  # More than the sockets can buffer.
+        site, big = Site(nodes, **STRONG), body_of(counts[0] * 12 << 20)  # More than the sockets can buffer.
         assert site.put(big).status == 201
         response = site.proxy.open("GET", site.path)
         pieces = iter(response.body)

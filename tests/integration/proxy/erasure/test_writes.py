@@ -9,7 +9,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.proxy.write import fragment_upload
 from objstore.runtime import green
 from tests.integration.proxy.erasure.conftest import LARGE, SEGMENT, SMALL, Site, body_of, running
-from tests.support.storage_nodes import eventually
+from tests.support.storage_nodes import STRONG, eventually
 
 OLD, NEW = body_of(SMALL, 1), body_of(SMALL, 2)
 BOTH_SIZES = pytest.mark.parametrize("size", [SMALL, LARGE])
@@ -187,7 +187,7 @@ def test_an_upload_survives_the_loss_of_one_server_in_mid_body(tmp_path, failed,
 @pytest.mark.long
 def test_requests_go_around_frozen_servers(tmp_path):
     with running(tmp_path, 2, 2) as nodes:
-        site, body = Site(nodes), body_of(LARGE)
+        site, body = Site(nodes, **STRONG), body_of(LARGE)
         site.put(body)
         nodes.stop(site.holders[0], ("object",))
         assert site.get().body == body
