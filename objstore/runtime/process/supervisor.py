@@ -30,6 +30,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from objstore.runtime.disk.finalizers import note_event_loop
 from objstore.runtime.net.listen import Address, CannotListen, listen
 from objstore.runtime.process import current
 from objstore.runtime.process.control import ControlServer, Message
@@ -256,6 +257,7 @@ class Supervisor:
             worker = Worker(program, sockets, grace_s, ready_fd)
             worker.listen_for_stop()
             signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+            note_event_loop()
             self._on_fork(program)
             program.run(worker)
             code = 0

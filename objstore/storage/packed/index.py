@@ -17,11 +17,13 @@ import os
 import sqlite3
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
 from urllib.parse import quote
 from zlib import crc32
 
+from objstore.runtime.disk.finalizers import finalize
 from objstore.storage.packed.rows import fingerprint
 from objstore.storage.packed.tail import LogTail
 
@@ -89,8 +91,7 @@ class Index:
         self._execute = connection.cursor().execute
 
     def __del__(self) -> None:
-        _wait_for_drive(self.path)
-        self._connection.close()
+        finalize(partial(_close, self.path, self._connection))
 
     @classmethod
     def open(cls, path: str, *, is_writer: bool = False, is_new: bool = False) -> Index:
@@ -251,6 +252,11 @@ def _translated(path: str, cause: object) -> OSError:
     if code.startswith(_ENVIRONMENT) or (code.startswith("SQLITE_CANTOPEN") and os.path.exists(path)):
         return OSError(errno.EIO, str(cause), path)
     return IndexDamaged(path, cause)
+
+
+def _close(path: str, connection: sqlite3.Connection) -> None:
+    _wait_for_drive(path)
+    connection.close()
 
 
 def _wait_for_drive(path: str) -> None:

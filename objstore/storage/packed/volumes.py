@@ -11,10 +11,13 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import NamedTuple
 from zlib import crc32
 
+from objstore.runtime.disk.finalizers import finalize
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.records import CHECKED_FROM, ERASED, HEADER, HEADER_BYTES, SALT_BYTES
 
@@ -36,8 +39,9 @@ class Descriptor:
     def __init__(self, fd: int) -> None:
         self.fd = fd
 
-    def __del__(self, close: object = os.close) -> None:
-        close(self.fd)  # type: ignore[operator]  # The default keeps os.close alive while the interpreter exits.
+    def __del__(self) -> None:
+        if not sys.is_finalizing():
+            finalize(partial(os.close, self.fd))
 
 
 class UnknownVersion(Exception):
