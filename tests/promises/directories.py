@@ -1,6 +1,7 @@
 """Creates, opens and compares the cluster directories of earlier releases (tests/vectors/directories).
 
     python -m tests.promises.directories COMMIT       writes COMMIT.tar.xz and COMMIT.jsonl
+    python -m tests.promises.directories COMMIT --erasure-coded       the same for a small cluster with the scheme 2+2
 
 That release creates and fills a cluster (everything.py), all its processes are killed, and the directory is packed. The
 release then reopens the directory. Its responses after the daemons have converged are the reference for later releases.
@@ -11,6 +12,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
+from contextlib import closing
 from pathlib import Path
 
 from objstore.cluster.local.servers import read_servers
@@ -82,6 +84,50 @@ def make(program: Path, name: str, work: Path) -> None:
         (KEPT / f"{name}.jsonl").write_text(answers.written(answers.settled(cluster, _questions)))
 
 
+def make_erasure_coded(program: Path, name: str, work: Path) -> None:
+    """Works like make(), for a cluster that has an erasure-coded policy on each engine."""
+    cluster = Cluster(work / "cluster", program=(program,))
+    size = ("--part-power", 2, "--proxy-workers", 1, "--policy", "packed:2+2:packed", "--policy", "files:2+2:files")
+    code, _, error = cluster.objstore("init", cluster.directory.root, "--port", _PORT, "--node-port", _NODE_PORT, *size)
+    assert code == 0, error
+    for kind, section, key, value in everything.SETTINGS:
+        if key == "interval":
+            cluster.configure(section, key, value, kind=kind)
+
+    def change(method: str, target: str, body: bytes | None = None, **headers: str) -> None:
+        for container in ("packed", "files"):
+            status = cluster.request(method, f"/{container}{target}", body, headers)[0]
+            assert status < 300, (method, container, target, status)
+
+    with closing(cluster):
+        cluster.start("--no-daemons")
+        for policy in ("packed", "files"):
+            assert cluster.request("PUT", f"/{policy}", None, {"X-Storage-Policy": policy})[0] == 201
+        for target in ("/overwritten", "/deleted", "/posted", "/overwritten without a node"):
+            change("PUT", target, b"first")
+        for target, body in (("/empty", b""), ("/overwritten", b"second"), ("/two segments", b"0123456789" * 110_000)):
+            change("PUT", target, body)
+        change("POST", "/posted", **{"X-Object-Meta-Color": "blue"})
+        change("DELETE", "/deleted")
+        assert cluster.request("PUT", "/files/only prepared", b"to be rolled forward")[0] == 201
+        cluster.kill_node("n4")
+        change("PUT", "/overwritten without a node", b"second")
+        cluster.crash()
+        hash_hex = load_cluster(cluster.directory.etc).secrets.hash_path("AUTH_admin", "files", "only prepared")
+        for path in cluster.directory.nodes.glob(f"*/*/objects-1/*/*/{hash_hex}/*#d.data"):
+            path.rename(path.with_name(path.name.replace("#d.", ".")))
+        _pack(work, KEPT / f"{name}.tar.xz")
+        cluster.start()
+
+        def questions(cluster: Cluster) -> list[Question]:
+            return [
+                *answers.questions(cluster),
+                *(Question(f"/v1/AUTH_admin/{c}/deleted") for c in ("packed", "files")),
+            ]
+
+        (KEPT / f"{name}.jsonl").write_text(answers.written(answers.settled(cluster, questions)))
+
+
 def _rebuild_indexes(cluster: Cluster) -> None:
     """Makes the indexes of a stopped cluster cover all records so far. Later records are then only in the logs."""
     logs = list(cluster.directory.nodes.glob("*/*/objects*/packed"))
@@ -129,6 +175,7 @@ def _questions(cluster: Cluster) -> list[Question]:
 
 
 if __name__ == "__main__":
-    (commit,) = sys.argv[1:]
+    commit, *options = sys.argv[1:]
+    maker, ending = {(): (make, ""), ("--erasure-coded",): (make_erasure_coded, "-erasure-coded")}[tuple(options)]
     with tempfile.TemporaryDirectory() as work:
-        make(releases.installed(commit, Path(work, "checkout")), commit, Path(work))
+        maker(releases.installed(commit, Path(work, "checkout")), commit + ending, Path(work))

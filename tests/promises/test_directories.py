@@ -15,6 +15,7 @@ assert NAMES, "no directories found: the test would check nothing"
 CENTURY_S = 100 * 365 * 86_400
 
 
+@pytest.mark.long_except(*(name for name in NAMES if not name.endswith("-erasure-coded")))
 @pytest.mark.parametrize("name", NAMES)
 def test_a_directory_of_an_earlier_release_opens_whole(name, tmp_path):
     recorded = directories.recorded(name)
