@@ -12,6 +12,7 @@ The directory moving_containers has the same kind of links to the containers tha
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 
@@ -90,10 +91,15 @@ def _target(location: Location, link: str) -> str | None:
 
 
 def _read(link: str) -> str | None:
+    """Returns a link's target, or "" for a plain file, which a restore that follows links leaves in its place."""
     try:
         return os.readlink(link)
     except (FileNotFoundError, NotADirectoryError):
         return None
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+        return ""
 
 
 def _change(fs: Fs, link: str, target: str | None) -> None:

@@ -64,6 +64,7 @@ class _Work:
 
     seen_s: The monotonic time at which the scan's record was first read.
     progress, progress_s: The counts that remain in the source, and when they last changed.
+    has_taken_over: Whether this node works until the move ends, although an earlier primary responds.
     """
 
     scan: MoveScan
@@ -155,7 +156,8 @@ class ContainerMover:
             return False
         work = self._work.get(job.key)
         if work is None or work.scan.move != move:
-            work = self._work[job.key] = _Work(MoveScan(self.client, account, container, move), green.monotonic())
+            scan, has_taken_over = MoveScan(self.client, account, container, move), bool(work and work.has_taken_over)
+            work = self._work[job.key] = _Work(scan, green.monotonic(), has_taken_over=has_taken_over)
         if not self._is_responsible(job, work, seen):
             return False
         self._reports[job.key] = self._report(work, seen)

@@ -2,6 +2,7 @@
 
 import json
 from itertools import permutations
+from pathlib import Path
 
 import pytest
 
@@ -84,3 +85,14 @@ def test_the_drive_links_to_the_container_only_while_it_moves(tmp_path):
         broker.post(None, items(move), lambda _: None)
         broker.update_sync_link()
         assert list(sync_links.linked(location.device_path, sync_links.MOVING_CONTAINERS)) == expected
+
+
+def test_a_link_that_a_restore_has_turned_into_a_file_is_found_and_repaired(tmp_path):
+    broker = moving(tmp_path)
+    location = broker.database.location
+    link = Path(sync_links.link_path(location, sync_links.MOVING_CONTAINERS))
+    link.parent.mkdir(parents=True)
+    link.write_bytes(b"a copy of the database")
+    assert list(sync_links.linked(location.device_path, sync_links.MOVING_CONTAINERS)) == [location]
+    broker.update_sync_link()
+    assert link.is_symlink()
