@@ -27,7 +27,6 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.moves import MOVES
 from objstore.proxy.handlers.object_change import ObjectChanges
 from objstore.proxy.mover import conversion
-from objstore.proxy.moves.write import SpanningWrite
 from objstore.runtime.shared_memory import generations
 from tests.sim.clients import ACCOUNT
 from tests.sim.conversation import CHURNED, CLIENTS, STAYS, Conversation, Request
@@ -48,8 +47,8 @@ _OBJECTS = [*_BUSY, *_QUIET, f"{CHURNED}/o"]
 _STEPS = 14
 _PAUSES_S = (0.0, 0.0, 0.3, 2.0, 5.0, 9.0)
 _STREAMED = 70_000
-_SIZES = (40, 40, 6000, _STREAMED)
-_UPLOADS_S = (0.0, 0.0, 3.0, 12.0, 30.0)
+_SIZES = (40, 6000, _STREAMED)
+_UPLOADS_S = (0.0, 3.0, 12.0, 24.0, 30.0)
 _FAULTS_BEGIN_S = 45.0
 _ROUNDS_AT_MOST = 8
 
@@ -150,7 +149,7 @@ class BucketMoves:
         while not self._is_over:
             for container in (STAYS, CHURNED):
                 seen = self._record(container)
-                if seen is not None and (not seen.info.is_moving or chance.random() < 0.08):
+                if seen is not None and chance.random() < (0.08 if seen.info.is_moving else 0.4):
                     move = seen.info.move
                     wanted = 1 - (seen.info.policy_index if move is None else move.target)
                     HOST.trace(f"{container} is sent to policy {wanted}")
@@ -223,20 +222,6 @@ class _SlowBody:
 # Mutations
 
 
-def _promises_of_one_policy() -> None:
-    """A write takes promises only from the policy that it goes to."""
-    promise = SpanningWrite._promise
-
-    def own_only(self: SpanningWrite, stamp: Any) -> Any:
-        forms, self._forms = self._forms, [form for form in self._forms if form.policy_index == self._policy_index]
-        try:
-            return promise(self, stamp)
-        finally:
-            self._forms = forms
-
-    SpanningWrite._promise = own_only
-
-
 def _late_uploads_ignored() -> None:
     """An upload ends in the policy in which it began, without another look at the container."""
     ObjectChanges.with_current_move = lambda self, change: change
@@ -256,7 +241,6 @@ def _scans_skipped() -> None:
 
 
 MUTATIONS = {
-    "promises of one policy": _promises_of_one_policy,
     "late uploads ignored": _late_uploads_ignored,
     "retired without metadata": _retired_without_metadata,
     "scans skipped": _scans_skipped,

@@ -336,3 +336,16 @@ def test_every_mutation_is_tried():
     source = "".join((ROOT / "tests/sim" / name).read_text() for name in ("mutations.py", "fragment_mutations.py"))
     known = re.findall(r'^    "(.+)": _\w+,$', source, re.MULTILINE)
     assert sorted(known) == sorted(caught)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
+@pytest.mark.parametrize("faults", ["none", "2"])
+def test_clients_notice_nothing_while_their_buckets_move(faults, options):
+    passes("--mix", "buckets", "--faults", faults, "--seeds", "1..4", *options)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", ["retired without metadata", "late uploads ignored", "scans skipped"])
+def test_mutations_of_a_move_are_noticed(mutation):
+    assert_heard("buckets", mutation, "none")
