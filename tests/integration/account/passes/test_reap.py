@@ -9,6 +9,7 @@ import pytest
 from objstore.account.passes import reap
 from objstore.account.passes.reap import AccountReaper
 from objstore.account.passes.reap_plan import SHARED_FOR_S
+from objstore.core.bucket_move import MOVE_HEADER, BucketMove, MovePhase
 from objstore.core.names import wsgi_of
 from objstore.core.timestamp import Timestamp
 from objstore.daemon.pass_ import EVERYTHING, FAILURES, PassScope
@@ -111,6 +112,16 @@ def failing_world(tmp_path):
     """A cluster with short timeouts, for tests in which servers do not respond."""
     with StorageNodes(tmp_path) as nodes, contextlib.closing(World(nodes)) as world:
         yield world
+
+
+def test_a_container_that_is_being_moved_is_reaped_in_both_policies(world):
+    world.fill("c", ["in gold"])
+    moving = BucketMove(MovePhase.MOVING, 0, 2, 2).dump()
+    assert world.proxy.post(f"/v1/{ACCOUNT}/c", {MOVE_HEADER: moving}).status == 204
+    assert world.proxy.put(f"/v1/{ACCOUNT}/c/in silver", body=b"x").status == 201
+    assert len(world.data_files()) == 3 + 2
+    world.delete_account()
+    assert world.reap()["containers_deleted"] == 1 and world.data_files() == []
 
 
 def test_objects_and_containers_of_a_deleted_account_go_everywhere(world):

@@ -10,6 +10,7 @@ from objstore.http.wsgi.moves import ConversionResult
 from objstore.proxy.mover import conversion
 from objstore.proxy.mover.conversion import ConversionFailed
 from objstore.runtime.clock import SystemClock
+from objstore.wire.object_change import expiration
 from tests.support.moves import ACCOUNT
 
 LARGE = b"L" * 70_000
@@ -168,6 +169,18 @@ def test_the_original_stays_if_its_copy_reads_back_wrong(world, monkeypatch):
     assert "gold" in world.holders(bucket.name, "o")
     monkeypatch.undo()
     bucket.ends_as((b"old", "old"))
+
+
+@pytest.mark.parametrize("is_converted", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_the_expirer_removes_an_object_from_either_policy(world, is_converted):
+    bucket, due_s = Bucket(world), int(SystemClock().now().seconds) + 500
+    assert bucket.proxy.post(bucket.path, {"x-delete-at": str(due_s)}).status == 202
+    bucket.moving()
+    if is_converted:
+        world.convert(bucket.name, "o")
+    assert bucket.proxy.delete(bucket.path, expiration(Timestamp.from_seconds(due_s - 1))).status == 412
+    assert bucket.proxy.delete(bucket.path, expiration(Timestamp.from_seconds(due_s))).status == 204
+    bucket.ends_as(None)
 
 
 def test_a_moved_bucket_costs_the_requests_of_any_other(world):
