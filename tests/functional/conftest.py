@@ -70,6 +70,7 @@ def our_cluster(request, tmp_path_factory):
     quiet_daemons(cluster)
     if is_in_memory:
         use_memory_engine(cluster, interval_s=10)
+    if is_in_memory or scheme:
         cluster.wait_for_slow_nodes()
     with cluster:
         yield cluster

@@ -97,6 +97,8 @@ def endpoint(request, tmp_path_factory):
         cluster.add_user(name, key, ".admin")
     add_named_keys(cluster, KMS_KEY)
     quiet_daemons(cluster)
+    if scheme:
+        cluster.wait_for_slow_nodes()
     with cluster:
         yield cluster.address
 
