@@ -70,6 +70,10 @@ def applied(row: bytes, kind: int, entry: bytes) -> bytes:
         names = entry[ENTRY_BYTES:].decode()
         return restricted(row, entries_of(row).keys() - {names[1:]} if names.startswith(ALL_BUT) else names.split())
     both = row + entry
+    if row and len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
+        # The usual case is the commit of a fragment, or the first POST. Both records stay.
+        if len(set(resolve((row[ENTRY_BYTES:].decode(), entry[ENTRY_BYTES:].decode())).names)) == 2:
+            return both
     return restricted(both, resolve(entries_of(both)).names)
 
 
