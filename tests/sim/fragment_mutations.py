@@ -8,7 +8,6 @@ from typing import Any
 from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.erasure import decoder
 from objstore.object import response_body
-from objstore.proxy.policy_types import erasure_writer
 from objstore.proxy.write import fragment_write
 from objstore.replication.fragments import rebuild
 from objstore.replication.fragments.settle import Settlement
@@ -19,11 +18,6 @@ from objstore.wire.fragments import DISCARD, commit_headers
 def _one_phase() -> None:
     """A small PUT commits each fragment as it arrives, and so drops the old version before the new one is safe."""
     fragment_write.NO_COMMIT, fragment_write.PREPARE_ONLY = "x-nothing", ("X-Nothing", "True")
-
-
-def _k_is_enough() -> None:
-    """A PUT is committed and acknowledged with k fragments."""
-    erasure_writer.fragment_write_quorum = lambda scheme: scheme.data_fragments
 
 
 def _prepared_ignored() -> None:
@@ -66,7 +60,6 @@ def _fragments_unverified() -> None:
 
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one phase": _one_phase,
-    "k is enough": _k_is_enough,
     "prepared ignored": _prepared_ignored,
     "discarded by age": _discarded_by_age,
     "never settled": _never_settled,

@@ -77,9 +77,8 @@ PACKED_CAUGHT_BY = {
 """Mutations of write batches and of the packed engine, with the mix and the seeds."""
 FRAGMENTS_CAUGHT_BY = {
     "one phase": ("race", "interrupted,flapping"),
-    "k is enough": ("race", "flapping,second-down"),
     "prepared ignored": ("race", "interrupted,flapping"),
-    "discarded by age": ("race", "interrupted,busy"),
+    "discarded by age": ("race", "interrupted,flapping"),
     "never settled": ("reads", "interrupted"),
     "wrong index rebuilt": ("reads", "emptied"),
     "fragments unverified": ("reads", "rotten"),

@@ -105,6 +105,7 @@ class NetworkCluster:
         (etc / node).mkdir(parents=True)
         shutil.copy(source / "swift.conf", etc)
         shutil.copy(source / "cluster.key", etc)
+        shutil.copy(source / "keymaster.conf", etc)
         for file in (Path("proxy-server.conf"), *(Path(node, path.name) for path in (source / node).iterdir())):
             text = re.sub(
                 r"(?m)^bind_ip = \S+$", f"bind_ip = {self.network.address(node)}", (source / file).read_text()
