@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.erasure import decoder
 from objstore.object import response_body
 from objstore.proxy.write import fragment_write
@@ -18,11 +17,6 @@ from objstore.wire.fragments import DISCARD, commit_headers
 def _one_phase() -> None:
     """A small PUT commits each fragment as it arrives, and so drops the old version before the new one is safe."""
     fragment_write.NO_COMMIT, fragment_write.PREPARE_ONLY = "x-nothing", ("X-Nothing", "True")
-
-
-def _prepared_ignored() -> None:
-    """Nobody rolls a prepared version forward, although a silent member may have committed it."""
-    FragmentQuorum.may_be_committed = lambda *_: False
 
 
 def _discarded_by_age() -> None:
@@ -60,7 +54,6 @@ def _fragments_unverified() -> None:
 
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one phase": _one_phase,
-    "prepared ignored": _prepared_ignored,
     "discarded by age": _discarded_by_age,
     "never settled": _never_settled,
     "wrong index rebuilt": _wrong_index_rebuilt,

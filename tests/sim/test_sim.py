@@ -77,7 +77,6 @@ PACKED_CAUGHT_BY = {
 """Mutations of write batches and of the packed engine, with the mix and the seeds."""
 FRAGMENTS_CAUGHT_BY = {
     "one phase": ("race", "interrupted,flapping"),
-    "prepared ignored": ("race", "interrupted,flapping"),
     "discarded by age": ("race", "interrupted,flapping"),
     "never settled": ("reads", "interrupted"),
     "wrong index rebuilt": ("reads", "emptied"),

@@ -87,6 +87,9 @@ class Faults:
     def run(self, is_over: threading.Event) -> None:
         """Injects faults until the run is over. All transient faults are undone by then."""
         next_s = time.monotonic() + self._destroys_every_s / 2
+        if self._changes is not None:
+            is_over.wait(self._destroys_every_s / 2)
+            self._drives_changed()
         while not is_over.is_set():
             # During a change, the cluster is not whole for minutes, and the clients must not wait for that.
             if time.monotonic() >= next_s and not (self._changes and self._changes.is_changing()):
