@@ -8,7 +8,7 @@ from typing import NamedTuple
 from objstore.cluster.policies.guarantees import Scheme, scheme_text
 from objstore.core.policy import OFFERED_ENGINES, ErasureScheme
 
-_FRAGMENTS = re.compile(r"([0-9]{1,3})\+([0-9]{1,3})")
+_FRAGMENTS = re.compile(r"([0-9]{1,30})\+([0-9]{1,30})")
 
 
 class PolicyDefinition(NamedTuple):
@@ -24,6 +24,8 @@ class PolicyDefinition(NamedTuple):
         name, has_scheme, rest = text.partition(":")
         scheme, has_engine, engine = rest.partition(":")
         try:
+            if _FRAGMENTS.fullmatch(name):
+                raise ValueError(f"expected a name before the scheme, as in cold:{text}")
             if has_engine and engine not in OFFERED_ENGINES:
                 raise ValueError(f"expected one of the engines {', '.join(OFFERED_ENGINES)}")
             return cls(name, parse_scheme(scheme) if has_scheme else None, engine)
@@ -42,5 +44,5 @@ def parse_scheme(text: str) -> Scheme:
         return float(text)
     except ValueError:
         raise ValueError(
-            "expected a number of replicas, such as 3, or data and parity fragments, such as 4+2"
+            "expected a number of replicas, such as 3, or data and parity fragments without spaces, such as 4+2"
         ) from None

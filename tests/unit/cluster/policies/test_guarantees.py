@@ -128,3 +128,17 @@ def test_a_moving_slot_is_lost_with_its_source():
 def test_an_invalid_definition_is_refused(text):
     with pytest.raises(ValueError, match=r"^a:"):
         PolicyDefinition.parse(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("4+2", "expected a name before the scheme, as in cold:4+2"),
+        ("a:4 + 2", "without spaces"),
+        ("a:4000+2", "has 4002 fragments; the limit is 32"),
+    ],
+)
+def test_a_typing_mistake_in_a_definition_is_named(text, said):
+    with pytest.raises(ValueError) as raised:
+        PolicyDefinition.parse(text)
+    assert said in str(raised.value)
