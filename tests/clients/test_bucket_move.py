@@ -54,6 +54,8 @@ def test_a_bucket_in_use_arrives_unchanged_although_the_cluster_is_killed(tmp_pa
         return int(cluster.request("HEAD", "")[1].get(f"x-account-storage-policy-{policy}-bytes-used", 0))
 
     with cluster:
+        code, _, error = move("--to", target)
+        assert code == 1 and "has no bucket photos" in error
         output(boto3("fill"))
         before = output(boto3("look"))
         code, _, error = move("--to", target, "--yes", "--user", "admin:admin")

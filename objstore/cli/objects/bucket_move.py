@@ -81,7 +81,7 @@ class _Move:
 
     def run(self) -> int:
         arguments = self._arguments
-        report = self._account.bucket_move(self._bucket, arguments.to or "")
+        report = self._first_report()
         if not arguments.to:
             return self._finish(report)
         plan = report["plan"]
@@ -96,6 +96,15 @@ class _Move:
             report = self._account.bucket_move(self._bucket, plan["to"], starts=True)
             self._check(report)
         return self._finish(report if arguments.no_wait else self._wait(report, plan["to"]))
+
+    def _first_report(self) -> Report:
+        try:
+            return self._account.bucket_move(self._bucket, self._arguments.to or "")
+        except RequestRefused as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+            missing = f"the account {self._account.name} has no bucket {self._bucket}"
+            raise CommandError(printable(f"{missing}; check the name, or add --account"), code=FAILED) from None
 
     def _check(self, report: Report) -> None:
         refusals = [printable(each) for each in report["plan"]["refusals"]]
