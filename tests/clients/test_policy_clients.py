@@ -40,6 +40,7 @@ def test_each_client_selects_the_policy_and_reads_with_two_drives_gone(tmp_path,
         for bucket in ("by-aws", "with-region", "by-rclone", "by-swift"):
             assert cluster.request("HEAD", f"/{bucket}")[1]["x-storage-policy"] == "cold"
         assert "InvalidLocationConstraint" in create("unknown", ":warm")
+        assert "use the location :POLICY" in create("no-colon", "cold")
         assert "has the storage policy cold" in create("by-aws", ":gold")
 
         film, copy = tmp_path / "film", tmp_path / "copy"

@@ -204,7 +204,8 @@ def _check_location(call: S3Call, location: str) -> None:
     """
     known = call.settings.location
     if location not in ("", DEFAULT_LOCATION, known) and (call.signed is None or location != call.signed.region):
-        raise S3Error("IllegalLocationConstraintException", f"The region is {known}, not {location[:64]!r}.")
+        why = f"The region is {known}, not {location[:64]!r}. To choose a storage policy, use the location :POLICY."
+        raise S3Error("IllegalLocationConstraintException", why)
 
 
 def head(call: S3Call) -> Response:
