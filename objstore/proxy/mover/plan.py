@@ -137,7 +137,7 @@ def _server_refusals(survey: DriveSurvey) -> Iterator[str]:
     for found in survey.rings.values():
         for device in found.drives:
             if device.id not in found.readable:
-                silent[f"{device.ip}/{device.device}"] = None
+                silent[f"{device.ip}:{device.port}/{device.device}"] = None
             elif DriveSpace.of(found.responses[device.id]) is None:
                 outdated[f"{device.ip}:{device.port}"] = None
     if silent:
