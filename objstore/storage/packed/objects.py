@@ -161,7 +161,8 @@ def look_up(fs: Fs, view: Callable[[], LogView | None], key: bytes, directory: s
     """Returns the parts of an object, without a lock. view() returns a current view of the log.
 
     An object that changes its form gains the new one before it loses the old. Listing the files before the log is read
-    cannot miss a move into the log, and listing them afterwards cannot miss a move out of it.
+    cannot miss a move into the log, and listing them afterwards cannot miss a move out of it. An object that
+    seems absent may have moved out and back in meanwhile, so the log is consulted once more.
     """
     files = file_names(directory)
     current = view()
@@ -169,6 +170,8 @@ def look_up(fs: Fs, view: Callable[[], LogView | None], key: bytes, directory: s
     if files or not row or len(row) != ENTRY_BYTES + row[NAME_SIZE_AT] or row.endswith(b".meta"):
         later = file_names(directory)
         files = later if later == files else tuple(sorted({*files, *later}))
+        if not files and not row and current is not None and (again := view()) is not None and again.row(key):
+            return look_up(fs, view, key, directory)
     return ObjectParts(fs, key, row, None if current is None else current.read, directory, files)
 
 

@@ -10,6 +10,7 @@ import pytest
 from objstore.core.errors import InsufficientStorage, Promised
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.fs import Fs
+from objstore.storage.packed import objects
 from objstore.storage.packed.compaction import MERGE_AFTER_S
 from objstore.storage.promises import HELD_S
 from tests.support.objects import ts
@@ -123,3 +124,23 @@ def test_readers_never_miss_an_acknowledged_write_during_compaction_and_conversi
         finally:
             is_done.set()
         assert [each.result() for each in background] == [None] * 3
+
+
+def test_a_read_finds_an_object_that_leaves_the_log_and_returns_during_the_lookup(start, monkeypatch):
+    writing, reading = start(), start()
+    store(writing, 0, b"first", NOW)
+    list_files = objects.file_names
+    # The first listing is followed by a large PUT, and the second one is preceded by a small PUT.
+    writes = [(False, LARGE, NOW + 1), (True, b"last", NOW + 2)]
+
+    def interleaved(directory):
+        if not writes:
+            return list_files(directory)
+        (is_first, body, at), found = writes.pop(0), list_files(directory)
+        with monkeypatch.context() as patch:
+            patch.setattr(objects, "file_names", list_files)
+            store(writing, 0, body, at)
+        return list_files(directory) if is_first else found
+
+    monkeypatch.setattr(objects, "file_names", interleaved)
+    assert body_of(reading, 0) == b"last"
