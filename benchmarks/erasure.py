@@ -4,7 +4,7 @@
 
     small      CPU time of a PUT and a GET of 4 KiB, in turns with a new cluster that has three replicas
     degraded   CPU time and duration of a GET of 64 MiB without the drive of its first data fragment
-    range      the bytes that the servers send for 64 KiB of an object of 1 GiB, within a segment and across two
+    range      the bytes that the proxy fetches for 64 KiB of an object of 1 GiB, within a segment and across two
     disk       the growth of the drives for objects of 1 MiB, as a ratio to (k+m)/k times their size
     memory     the proxy's peak memory during a PUT and a GET of 64 MiB and of 5 GiB
 
@@ -104,9 +104,9 @@ def ranges(site: Site, options: argparse.Namespace) -> Iterator[str]:
     for where, first in (("within a segment", middle + 1000), ("across two segments", middle - 1000)):
         requests = site.api.small("GET", ["/ranges"] * _RANGE_REQUESTS)
         header = ("Range", f"bytes={first}-{first + RANGE_BYTES - 1}")
-        before = _loopback_bytes()
+        before = _fetched_bytes(site.cluster)
         run(replace(requests, headers=(header,), ok=frozenset({206}), connections=1))
-        read = (_loopback_bytes() - before) / _RANGE_REQUESTS - RANGE_BYTES
+        read = (_fetched_bytes(site.cluster) - before) / _RANGE_REQUESTS - RANGE_BYTES
         yield row(f"64 KiB of {size // MIB} MiB, {where}: MiB fetched; one segment", [segment / MIB], [read / MIB], "2")
 
 
@@ -132,9 +132,10 @@ def memory(site: Site, options: argparse.Namespace) -> Iterator[str]:
         yield row(f"{method} {sizes[1] // MIB} MiB: the proxy's peak, MiB; 64 MiB", *found, "1")
 
 
-def _loopback_bytes() -> int:
-    """Returns the bytes that have crossed the loopback interface. Other local traffic counts too."""
-    return int(Path("/sys/class/net/lo/statistics/tx_bytes").read_text())
+def _fetched_bytes(cluster: Cluster) -> int:
+    """Returns the bytes that the proxy has read from files, plus all that have crossed the loopback interface."""
+    local = sum(_field(pid, "io", "rchar") for pid in cluster.pids_by_role()["proxy"])
+    return local + int(Path("/sys/class/net/lo/statistics/tx_bytes").read_text())
 
 
 def _field(pid: int, file: str, name: str) -> int:

@@ -64,18 +64,19 @@ class Decoder:
         return VerifiedFragment(index, number, identity, data)
 
     def decode(self, fragments: Sequence[VerifiedFragment]) -> list[memoryview]:
-        """Returns a segment in pieces. If the fragments are the data fragments, the pieces are views of them."""
+        """Returns a segment in pieces. They are views of the data fragments, as far as those are given."""
         identity, number = self._identity(fragments), fragments[0].number
-        size, ordered = self.layout.segment_size(number), sorted(fragments, key=lambda each: each.fragment_index)
-        if ordered[-1].fragment_index == len(ordered) - 1:
-            step = len(ordered[0].data) - HEADER_BYTES
-            pieces = [
-                memoryview(each.data)[HEADER_BYTES : HEADER_BYTES + size - position * step]
-                for position, each in enumerate(ordered)
-                if position * step < size
-            ]
-        else:
-            pieces = [memoryview(self._restored(ordered))]
+        size, count = self.layout.segment_size(number), len(fragments)
+        data: dict[int, Buffer] = {each.fragment_index: each.data for each in fragments}
+        if missing := [index for index in range(count) if index not in data]:
+            # Rebuilding only the missing fragments takes fewer copies than the library's decode().
+            data.update(zip(missing, self._rebuilt(fragments, missing), strict=True))
+        step = len(data[0]) - HEADER_BYTES
+        pieces = [
+            memoryview(data[index])[HEADER_BYTES : HEADER_BYTES + size - index * step]
+            for index in range(count)
+            if index * step < size
+        ]
         if self._md5 is not None or not _are_sealed(fragments):
             self._verify_segment(number, pieces, identity)
         return pieces
@@ -84,7 +85,7 @@ class Decoder:
         """Returns the segment's fragment with this index, as it was written. It has a seal if a source has one."""
         identity, driver = self._identity(fragments), driver_of(self.layout.scheme)
         if self._md5 is None and _are_sealed(fragments):
-            fragment = driver.reconstruct([bytes(each.data) for each in fragments], [index])[0]
+            fragment = self._rebuilt(fragments, [index])[0]
         else:
             fragment = driver.encode(b"".join(self.decode(fragments)))[index]
         if identity is None:
@@ -102,9 +103,9 @@ class Decoder:
             raise BadFragment(None, number, "belongs to another write")
         return identities.pop() if identities else None
 
-    def _restored(self, fragments: Sequence[VerifiedFragment]) -> bytes:
+    def _rebuilt(self, fragments: Sequence[VerifiedFragment], indexes: list[int]) -> list[bytes]:
         try:
-            return driver_of(self.layout.scheme).decode([bytes(each.data) for each in fragments])
+            return driver_of(self.layout.scheme).reconstruct([bytes(each.data) for each in fragments], indexes)
         except Exception as error:  # The library's exceptions cannot be named here (library.py).
             raise BadFragment(None, fragments[0].number, f"cannot be decoded: {error}") from error
 
