@@ -72,7 +72,6 @@ def test_a_bucket_in_use_arrives_unchanged_although_the_cluster_is_killed(tmp_pa
             assert output(boto3("look")) == before
             code, progress, error = move("--to", target)
             assert code == 0 and progress.endswith(f"is in the storage policy {target}\n"), error
-        print(plan, progress)
         assert output(boto3("look")) == before
         until(lambda: stored_bytes(source) == 0 < stored_bytes(target), "the account has the new totals", 120, 0.5)
     assert "Traceback" not in cluster.logs()

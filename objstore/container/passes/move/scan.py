@@ -12,7 +12,7 @@ from objstore.core.bucket_move import BucketMove, MovePhase
 from objstore.core.errors import DomainError
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES
-from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.environ import INFO, Environ
 from objstore.http.wsgi.internal_client import InternalClient, rows_of
 from objstore.http.wsgi.moves import MOVES, ConversionResult, ListedRow, MoveService
 from objstore.runtime import green
@@ -52,6 +52,8 @@ class MoveScan:
                 return True
             if counts[FAILURES] >= FAILURES_AT_MOST or not has_time():
                 return False
+            if environ[INFO].container(environ, self.account, self.container).move != self.move:
+                return False  # After a reversal, the object would only have to be converted back.
             size_bytes = self._convert(environ, row, counts)
             pacer.charge(green.monotonic(), size_bytes)
             green.sleep(pacer.wait_s(green.monotonic()))

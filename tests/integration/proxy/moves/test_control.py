@@ -3,6 +3,7 @@
 import json
 import os
 import re
+from collections import Counter
 
 import pytest
 
@@ -11,6 +12,7 @@ from objstore.core.bucket_move import MovePhase
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import versions_container
 from objstore.daemon.move_reports import move_reports
+from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import PassReport
 from objstore.http.wsgi import drive_probe
 from objstore.ring.formats.ring_file import load
@@ -143,3 +145,11 @@ def test_the_reconciler_converts_a_write_that_ended_after_the_move(tmp_path):
         world.move("c", "silver")
         assert world.proxy.get(f"/v1/{ACCOUNT}/c/o").body == b"late"
         world.close()
+
+
+def test_a_scan_stops_converting_when_the_move_is_reversed(world):
+    bucket, counts = Bucket(world).moving(), Counter()
+    forward = scan.MoveScan(world.client, ACCOUNT, bucket.name, world.record(bucket.name))
+    world.start(bucket.name, "gold")
+    forward.advance(1, Pacer(0), lambda: True, counts)
+    assert not counts and not forward.is_finished and world.holders(bucket.name, "o") == ["gold"]
