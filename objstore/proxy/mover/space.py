@@ -60,7 +60,9 @@ def estimate_space(size_bytes: int, source: PolicyDrives, target: PolicyDrives) 
     free: dict[tuple[str, str], tuple[str, int]] = {}
     for device in filter(None, target.ring.devices):
         if (space := target.space.get(device.id)) is not None:
-            free.setdefault((device.ip, space.file_system), (f"{device.ip}/{device.device}", space.free_bytes))
+            free.setdefault(
+                (device.ip, space.file_system), (f"{device.ip}:{device.port}/{device.device}", space.free_bytes)
+            )
     shortages = [Shortage(free[name][0], size, free[name][1]) for name, size in needed.items() if size > free[name][1]]
     free_bytes = sum(free[name][1] for name in needed)
     return SpaceEstimate(
