@@ -2,7 +2,7 @@
 
     python -m tests.sim.campaign [--seeds 2000] [--first 1000] [--jobs 2]
 
-The seeds run in small batches that take turns, so an interrupted campaign has covered every kind of run. Each failure
+The seeds run in batches that take turns, so an interrupted campaign has covered every kind of run. Each failure
 is printed with the command that repeats it. The exit code is 1 if any seed has failed.
 """
 
@@ -17,7 +17,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import cycle
 
-BATCH_SEEDS = 4
+BATCH_SEEDS = 15
+"""Starting a batch costs about as much as one seed."""
 MIXES = (
     ("--mix", "reads", "--faults", "4"),
     ("--mix", "race", "--faults", "interrupted,flapping,busy"),
