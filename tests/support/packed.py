@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sqlite3
+from contextlib import closing
 from hashlib import md5
 from pathlib import Path
 
@@ -60,6 +62,16 @@ def log_directory(root: Path) -> Path:
 
 def volumes(root: Path) -> list[Path]:
     return sorted(log_directory(root).glob("*.v1"))
+
+
+def index_of(root):
+    (path,) = log_directory(root).glob("index-*.db")
+    return path
+
+
+def edit_index(root, statement):
+    with closing(sqlite3.connect(index_of(root), isolation_level=None)) as connection:
+        connection.execute(statement)
 
 
 def remove_index(root: Path) -> None:

@@ -17,7 +17,8 @@ from objstore.storage.packed import extents
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys
 from objstore.storage.packed.objects import ObjectParts, file_names
-from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, entries_of, names_of
+from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, names_of
+from objstore.storage.packed.sums import EMPTY
 from objstore.storage.packed.view import LogView
 from objstore.storage.packing import DIGEST_BYTES, records_of, without_indexes
 from objstore.storage.reclaim import CleaningRules
@@ -26,6 +27,7 @@ from objstore.storage.resolve import DATA, resolve
 from objstore.wire.replication.records import ReplicatedRecord
 
 NS_PER_TICK = 1_000_000_000 // TICKS_PER_SECOND
+_DIGESTS_AT_ONCE = 128
 _ROWS_PER_LOOK = 4
 """The number of rows that cost a scrub about as much as one directory."""
 
@@ -40,16 +42,32 @@ class BulkAccess:
         return self.drive.is_packing
 
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
-        drive = self.drive
-        drive.log.checked_view()
-        for partition in map(str, partitions):
-            # An object gains its new form before it loses the old one, so a move in either direction is covered.
-            before = self._file_hashes(partition)
-            space = drive.key_space(partition, drive.log.view())
-            sums = (0, 0) if space is None else space[0].sums(*space[1:])
-            hashes = self._file_hashes(partition)
+        self.drive.log.checked_view()
+        group: dict[int, dict[str, str]] = {}
+        for partition in partitions:
+            if partition in group:
+                yield from self._digests(group)
+                group = {}
+            group[partition] = self._file_hashes(str(partition))
+            # Hashing files can be slow, and the caller stops when its time is up.
+            if group[partition] or len(group) >= _DIGESTS_AT_ONCE:
+                yield from self._digests(group)
+                group = {}
+        yield from self._digests(group)
+
+    def _digests(self, file_hashes: dict[int, dict[str, str]]) -> Iterator[bytes]:
+        """Yields the digests of the partitions whose files have just been hashed.
+
+        An object gains its new form before it loses the old one. The files are hashed both before and after the log is
+        read, so a move in either direction is covered.
+        """
+        view = self.drive.log.view() if file_hashes else None
+        sums = {} if view is None else view.sums_of(list(file_hashes), self.drive.power())
+        for partition, before in file_hashes.items():
+            hashes = self._file_hashes(str(partition))
             # Files that have changed in between yield a digest that no other replica has.
-            state = sums, sorted(without_indexes(hashes).items()), b"" if hashes == before else os.urandom(DIGEST_BYTES)
+            salt = b"" if hashes == before else os.urandom(DIGEST_BYTES)
+            state = sums.get(partition, EMPTY), sorted(without_indexes(hashes).items()) if hashes else [], salt
             yield blake2b(repr(state).encode(), digest_size=DIGEST_BYTES).digest()
 
     def inventory(self, partition: str) -> list[ObjectReplica]:
@@ -182,4 +200,10 @@ class BulkAccess:
 
 def is_written_since(row: bytes, since_ns: int) -> bool:
     """Returns whether a record of the row may have been written at or after a wall-clock time."""
-    return any((entry.written_ticks + 1) * NS_PER_TICK > since_ns for entry in entries_of(row).values())
+    at = 0
+    while at < len(row):
+        _, _, _, written_ticks, name_size = ENTRY.unpack_from(row, at)
+        if (written_ticks + 1) * NS_PER_TICK > since_ns:
+            return True
+        at += ENTRY_BYTES + name_size
+    return False

@@ -122,6 +122,7 @@ class Compaction(NamedTuple):
             return False
         else:
             self.log.keep_reserve(view)
+            self.log.verify_index(view)
             return False
         return True
 

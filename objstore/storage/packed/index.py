@@ -5,6 +5,8 @@
     volumes       the dead bytes of each volume
     partitions    the position of each partition's last change, for the partition power in `progress`
     progress      the checkpoint, the partition power, and the position that stands in for a missing partition
+    sums          the sums (sums.py) of each partition that has objects
+    summed        the checkpoint and the power of `sums`, which is ignored if it does not match `progress`
 
 Only the holder of the log's lock writes the index, and it merges a whole tail at once. SQLite has no checksums, so each
 row of `objects` carries its own. Every error is raised as an OSError.
@@ -15,6 +17,7 @@ from __future__ import annotations
 import errno
 import os
 import sqlite3
+import struct
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -25,6 +28,7 @@ from zlib import crc32
 
 from objstore.runtime.disk.finalizers import finalize
 from objstore.storage.packed.rows import fingerprint
+from objstore.storage.packed.sums import EMPTY, SumChanges, Sums
 from objstore.storage.packed.tail import LogTail
 
 PREFIX = "index-"
@@ -37,6 +41,11 @@ CREATE TABLE progress (checkpoint INTEGER, power INTEGER, floor INTEGER);
 CREATE TRIGGER updated AFTER UPDATE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row, new.row); END;
 CREATE TRIGGER deleted AFTER DELETE ON objects BEGIN INSERT INTO replaced VALUES (old.key, old.row, x''); END;
 """
+_SUMS_SCHEMA = (
+    "CREATE TABLE IF NOT EXISTS sums (number INTEGER PRIMARY KEY, count INTEGER, high INTEGER, low INTEGER)",
+    "CREATE TABLE IF NOT EXISTS summed (checkpoint INTEGER, power INTEGER)",
+)
+"""The first merge adds these tables, also to an index of an earlier release."""
 _UPSERT = (
     "INSERT INTO objects VALUES {} ON CONFLICT (key) "
     "DO UPDATE SET row = excluded.row, crc = excluded.crc, fingerprint = excluded.fingerprint"
@@ -44,9 +53,10 @@ _UPSERT = (
 _ADD_DEAD = (
     "INSERT INTO volumes VALUES {} ON CONFLICT (number) DO UPDATE SET dead_bytes = dead_bytes + excluded.dead_bytes"
 )
-_SUMS = "SELECT count(*), sum(fingerprint >> 32), sum(fingerprint & 4294967295) FROM objects WHERE "
+_SUMS = "SELECT count(*), sum(fingerprint >> 32), sum(fingerprint & 4294967295) FROM objects WHERE key BETWEEN ? AND ?"
 _ROWS_AT_ONCE = 240
 """The rows of one statement, within the 999 parameters of older SQLites. Each statement releases the GIL."""
+_VERIFIED_PARTITIONS, _VERIFIED_ROWS = 64, 8192
 _READ_CACHE_KIB, _WRITE_CACHE_KIB = 256, 1024
 _BUSY_S = 2.0
 _ENVIRONMENT = ("SQLITE_IOERR", "SQLITE_BUSY", "SQLITE_LOCKED", "SQLITE_READONLY", "SQLITE_NOMEM", "SQLITE_PROTOCOL")
@@ -140,14 +150,43 @@ class Index:
         """Returns the rows of those keys that have one. A key may be repeated."""
         return self._checked(self._among("SELECT key, row, crc FROM objects WHERE key IN ({})", sorted(set(keys))))
 
-    def sums(self, first: bytes, last: bytes, without: Sequence[bytes]) -> tuple[int, int]:
-        """Returns the number of rows in a range of keys, and the sum of their fingerprints, omitting some keys."""
+    @contextmanager
+    def snapshot(self) -> Iterator[Progress]:
+        """Makes all reads within the block see the same checkpoint."""
         with self._transaction("DEFERRED"):
-            ((count, high, low),) = self._all(_SUMS + "key BETWEEN ? AND ?", (first, last))
-            total = (high << 32) + low if count else 0
-            for omitted, high, low in self._among(_SUMS + "key IN ({})", without):
-                count, total = count - omitted, total - ((high << 32) + low if omitted else 0)
-        return count, total
+            yield self.progress()
+
+    def sums_of(self, partitions: Sequence[int], power: int) -> dict[int, Sums]:
+        """Returns the sums of partitions, and may omit empty ones. The caller holds a snapshot."""
+        if self._has_sums(power):
+            return self._stored_sums(partitions)
+        return {each: self._counted_sums(each, power) for each in partitions}
+
+    def partitions(self, power: int) -> set[int]:
+        """Returns the partitions that have rows."""
+        with self.snapshot():
+            if self._has_sums(power):
+                return {number for (number,) in self._all("SELECT number FROM sums")}
+            return set(self._occupied(power))
+
+    def verify_sums(self, first: int) -> int:
+        """Compares the stored sums of a few partitions with their rows, and returns the partition to continue with.
+
+        Raises IndexDamaged if they differ, as they do after the drive has lost a write to the index.
+        """
+        with self.snapshot() as (_, power, _):
+            if not self._has_sums(power):
+                return 0
+            partitions, rows = range(1 << power)[first : first + _VERIFIED_PARTITIONS], 0
+            stored = self._stored_sums(partitions)
+            for partition in partitions:
+                if rows >= _VERIFIED_ROWS:
+                    return partition
+                counted = self._counted_sums(partition, power)
+                if counted != stored.get(partition, EMPTY):
+                    raise self._failure(f"the rows of partition {partition} do not match their sum")
+                rows += counted[0]
+            return partitions.stop % (1 << power)
 
     def progress(self) -> Progress:
         found = self._all("SELECT checkpoint, power, floor FROM progress")
@@ -175,12 +214,21 @@ class Index:
     def merge(self, tail: LogTail, power: int, changed: Mapping[int, int]) -> None:
         """Moves the checkpoint to the end of a tail. `changed` is the position of each partition's last change."""
         rows = sorted(tail.rows.items())
+        written = [(key, row, crc32(key + row), fingerprint(key, row)) for key, row in rows if row]
         with self._transaction("IMMEDIATE"):
             before = self.progress()
             if before.power != power:
                 self._all("DELETE FROM partitions")
-            self._insert(_UPSERT, [(key, row, crc32(key + row), fingerprint(key, row)) for key, row in rows if row])
+            last_replaced = self._all("SELECT coalesce(max(rowid), 0) FROM replaced")[0]
+            self._insert(_UPSERT, written)
             self._among("DELETE FROM objects WHERE key IN ({})", [key for key, row in rows if not row])
+            changes = SumChanges(power)
+            changes.add([(key, value) for key, _, _, value in written])
+            try:
+                changes.add_rows(self._all("SELECT key, row FROM replaced WHERE rowid > ?", last_replaced), -1)
+            except (IndexError, TypeError, ValueError, struct.error) as error:
+                raise self._failure(error) from None
+            self._update_sums(changes, tail.end, power)
             self._insert("INSERT INTO replaced VALUES {}", tail.replaced)
             self._insert(_ADD_DEAD, list(tail.dead_bytes.items()))
             self._insert("INSERT OR REPLACE INTO partitions VALUES {}", list(changed.items()))
@@ -198,6 +246,48 @@ class Index:
         """Returns the space of the write-ahead log to the drive, unless a reader is using it."""
         self._all("PRAGMA busy_timeout = 50")
         self._all("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    # Sums
+
+    def _has_sums(self, power: int) -> bool:
+        return bool(
+            self._all("SELECT 1 FROM sqlite_master WHERE name = 'summed'")
+            and self._all("SELECT 1 FROM summed NATURAL JOIN progress WHERE power = ?", (power,))
+        )
+
+    def _stored_sums(self, partitions: Sequence[int]) -> dict[int, Sums]:
+        found = self._among("SELECT number, count, high, low FROM sums WHERE number IN ({})", partitions)
+        try:
+            return {number: (int(count), high << 32 | low) for number, count, high, low in found}
+        except (TypeError, ValueError) as error:
+            raise self._failure(error) from None
+
+    def _counted_sums(self, partition: int, power: int) -> Sums:
+        ((count, high, low),) = self._all(_SUMS, key_range(partition, power))
+        return count, ((high or 0) << 32) + (low or 0)
+
+    def _occupied(self, power: int) -> Iterator[int]:
+        partition, last = 0, key_range(0, 0)[1]
+        while partition < 1 << power and (rows := self.rows(key_range(partition, power)[0], last, 1)):
+            partition = int.from_bytes(next(iter(rows))) >> 128 - power
+            yield partition
+            partition += 1
+
+    def _update_sums(self, changes: SumChanges, checkpoint: int, power: int) -> None:
+        """Brings the sums up to date with `objects`, before a merge moves the checkpoint."""
+        if self._has_sums(power):
+            stored = self._stored_sums(changes.partitions)
+            sums = {each: changes.applied(each, stored.get(each, EMPTY)) for each in changes.partitions}
+        else:
+            for statement in (*_SUMS_SCHEMA, "DELETE FROM sums"):
+                self._all(statement)
+            sums = {each: self._counted_sums(each, power) for each in self._occupied(power)}
+        rows = [(each, count, *divmod(total, 1 << 32)) for each, (count, total) in sums.items() if count]
+        self._insert("INSERT OR REPLACE INTO sums VALUES {}", rows)
+        self._among("DELETE FROM sums WHERE number IN ({})", [each for each, (count, _) in sums.items() if not count])
+        self._all("INSERT OR REPLACE INTO summed (rowid, checkpoint, power) VALUES (1, ?, ?)", (checkpoint, power))
+
+    # Statements
 
     def _insert(self, statement: str, rows: Sequence[tuple[object, ...]]) -> None:
         for start in range(0, len(rows), _ROWS_AT_ONCE):

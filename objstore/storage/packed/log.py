@@ -76,7 +76,7 @@ class Log:
         self._policy_index = policy_index
         self._view = IdleFiles[LogView](idle_s, self._keep_closed)
         self._closed: ClosedView | None = None
-        self._losses = 0
+        self._losses = self._next_verified = 0
         self._stale_marker = (0, 0)
         self._checked_s = self._merge_failed_s = float("-inf")
 
@@ -168,6 +168,11 @@ class Log:
                 view.index.is_damaged = True
             except OSError:
                 self._merge_failed_s = self.clock.monotonic()
+
+    def verify_index(self, view: LogView) -> None:
+        """Verifies the next part of the index against its stored sums. Raises IndexDamaged."""
+        with view.mutex:
+            self._next_verified = view.index.verify_sums(self._next_verified)
 
     def publish(self, view: LogView, head: Head) -> None:
         """Durably replaces the head. The caller holds the lock."""

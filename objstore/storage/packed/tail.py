@@ -5,9 +5,11 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
 
 from objstore.storage.packed.records import FILLER, KEEP, ONLY
 from objstore.storage.packed.rows import ENTRY, OFFSET_BITS, applied
+from objstore.storage.packed.sums import SumChanges
 from objstore.storage.packed.volumes import GAP, Scanned
 
 RECORDS_MAX = 8192
@@ -15,6 +17,17 @@ BYTES_MAX = 64 << 20
 """A tail of this many records or bytes is merged into the index. The limits bound each process's memory and the time
 that it needs to start. Higher ones would make merges cheaper, because more rows would share a page of the index."""
 _OVERFULL = 4
+
+
+@dataclass(slots=True)
+class _Summed:
+    """The effect of a tail's first records on the sums of an index. `rows` are the rows after those records."""
+
+    power: int
+    checkpoint: int
+    changes: SumChanges
+    record_count: int = 0
+    rows: dict[bytes, bytes] = field(default_factory=dict)
 
 
 class LogTail:
@@ -37,6 +50,7 @@ class LogTail:
         "_positions",
         "_grouped",
         "_groups",
+        "_summed",
     )
 
     def __init__(self, start: int) -> None:
@@ -50,6 +64,7 @@ class LogTail:
         self._positions = array("Q")
         self._grouped = (0, 0)
         self._groups: dict[int, tuple[int, set[bytes]]] = {}
+        self._summed: _Summed | None = None
 
     @property
     def is_full(self) -> bool:
@@ -88,6 +103,26 @@ class LogTail:
                 self.size += size
             self.end = base + offset + size
         return True
+
+    def sum_changes(
+        self, power: int, checkpoint: int, stored: Callable[[list[bytes]], dict[bytes, bytes]]
+    ) -> SumChanges:
+        """Returns the tail's effect on the sums of the index. It examines only the records since the previous call.
+
+        checkpoint: The index's checkpoint, which another process may have moved beyond the start of the tail.
+        stored: Returns the index's rows for some keys, as of that checkpoint.
+        """
+        summed = self._summed
+        if summed is None or (summed.power, summed.checkpoint) != (power, checkpoint):
+            summed = self._summed = _Summed(power, checkpoint, SumChanges(power))
+        if rows := {key: self.rows[key] for key in self._keys[summed.record_count :]}:
+            before = stored([key for key in rows if key not in summed.rows])
+            before |= {key: summed.rows[key] for key in rows if key in summed.rows}
+            summed.changes.add_rows(before.items(), -1)
+            summed.changes.add_rows(rows.items())
+            summed.rows |= rows
+            summed.record_count = len(self._keys)
+        return summed.changes
 
     def by_partition(self, power: int) -> dict[int, tuple[int, set[bytes]]]:
         """Returns the end position of the last record, and the changed keys, of each partition that has changed."""

@@ -15,7 +15,8 @@ from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed.head import HEAD, HEAD_BYTES, Head, contradicts_witness
 from objstore.storage.packed.index import Index, index_path, key_range
 from objstore.storage.packed.records import Record, decode
-from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, fingerprint
+from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK
+from objstore.storage.packed.sums import EMPTY, Sums
 from objstore.storage.packed.tail import LogTail
 from objstore.storage.packed.volumes import Descriptor, Scanned, Volume, read_manifest, scan
 from objstore.storage.replicas import DamagedObject
@@ -166,13 +167,17 @@ class LogView:
                     rows.pop(key, None)
             return rows
 
-    def sums(self, partition: int, power: int) -> tuple[int, int]:
+    def sums(self, partition: int, power: int) -> Sums:
         """Returns the number of a partition's objects, and the sum of their fingerprints."""
-        with self.mutex:
-            keys, rows = list(self._changed_keys(partition, power)), self.tail.rows
-            count, total = self.index.sums(*key_range(partition, power), keys)
-            recent = [fingerprint(key, rows[key]) for key in keys if rows[key]]
-            return count + len(recent), total + sum(recent)
+        return self.sums_of([partition], power).get(partition, EMPTY)
+
+    def sums_of(self, partitions: Sequence[int], power: int) -> dict[int, Sums]:
+        """Works like sums(), for several partitions. It omits those that the power does not have."""
+        partitions = [each for each in partitions if 0 <= each < 1 << power]
+        with self.mutex, self.index.snapshot() as progress:
+            changes = self.tail.sum_changes(power, progress.checkpoint, self.index.rows_of)
+            stored = self.index.sums_of(partitions, power)
+            return {each: changes.applied(each, stored.get(each, EMPTY)) for each in partitions}
 
     def last_changes(self, partitions: Iterable[int], power: int) -> list[int]:
         """Returns a position for each partition that grows with every change of the partition."""
@@ -189,7 +194,7 @@ class LogView:
         """Returns the partitions that have records."""
         with self.mutex:
             if self._occupied is None or self._occupied[0] != power:
-                self._occupied, self._is_occupied = (power, self._indexed_partitions(power)), {}
+                self._occupied, self._is_occupied = (power, self.index.partitions(power)), {}
             found = set(self._occupied[1])
             for partition, (position, keys) in self.tail.by_partition(power).items():
                 known = self._is_occupied.get(partition)
@@ -205,14 +210,6 @@ class LogView:
         if any(map(self.tail.rows.get, changed)):
             return True
         return not changed.issuperset(self.index.rows(*key_range(partition, power), len(changed) + 1))
-
-    def _indexed_partitions(self, power: int) -> set[int]:
-        found, partition, last = set(), 0, key_range(0, 0)[1]
-        while partition < 1 << power and (rows := self.index.rows(key_range(partition, power)[0], last, 1)):
-            partition = int.from_bytes(next(iter(rows))) >> 128 - power
-            found.add(partition)
-            partition += 1
-        return found
 
     def _changed_keys(self, partition: int, power: int) -> Iterable[bytes]:
         group = self.tail.by_partition(power).get(partition)

@@ -2,8 +2,6 @@
 
 import os
 import shutil
-import sqlite3
-from contextlib import closing
 
 import pytest
 
@@ -18,6 +16,8 @@ from tests.support.packed import (
     NOW,
     address,
     body_of,
+    edit_index,
+    index_of,
     is_stale,
     log_directory,
     maintain,
@@ -54,16 +54,6 @@ def flip_header(root, name):
 def missing(engine):
     maintain(engine)
     return [name for name, body in BODIES.items() if body_of(engine, name) != body]
-
-
-def index_of(root):
-    (path,) = log_directory(root).glob("index-*.db")
-    return path
-
-
-def edit_index(root, statement):
-    with closing(sqlite3.connect(index_of(root), isolation_level=None)) as connection:
-        connection.execute(statement)
 
 
 def summary(engine):
