@@ -11,7 +11,7 @@ primitives. Expected outcomes are returned as values (Absent), and errors are th
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from types import TracebackType
@@ -200,6 +200,10 @@ class Batch(Protocol):
     Each method behaves like the Engine method of its name, and sees the earlier writes of the batch. A write that
     raises an error costs the others nothing.
     """
+
+    @property
+    def follow_up(self) -> Callable[[], None] | None:
+        """After the batch, any slow work that a later write would do unless the caller runs it in the background."""
 
     def stat(self, address: ObjectAddress) -> StoredObject | Absent:
         """Returns an object with its body closed. Raises the errors of Engine.open()."""

@@ -9,6 +9,8 @@ from objstore.storage.engine import Absent, Engine, StoredObject
 class SeparateWrites:
     """A Batch in which each write is durable as soon as it returns."""
 
+    follow_up = None
+
     def __init__(self, engine: Engine) -> None:
         self._open = engine.open
         self.store = engine.store

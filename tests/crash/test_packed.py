@@ -121,6 +121,9 @@ OPERATIONS = {
     "overwrite": Operation(put(b"new"), stored, holding(b"old")),
     "put into a new volume": Operation(put(b"new"), stored, holding(b"old" * 700)),
     "put that fills the tail": Operation(put(b"new"), stored, holding(*[b"old"] * 6)),
+    "merge beside writes": Operation(
+        changed(lambda engine: engine.drive("sda", 0).log.merge_beside_writes()), stored, holding(*[b"old"] * 6)
+    ),
     "small over large": Operation(put(b"new"), stored, holding(LARGE)),
     "large over small": Operation(put(LARGE), stored, holding(b"old")),
     "delete of a file": Operation(changed(lambda e: e.delete(address(0), ts(NOW + 1))), stored, holding(LARGE)),

@@ -28,7 +28,7 @@ from tests.support.packed import (
 )
 
 NAMES, KILLS, WRITES_BETWEEN_KILLS = 6, 15, 100
-ROLES = ("even writer", "odd writer", "reader", "compactor")
+ROLES = ("even writer", "odd writer", "reader", "compactor", "merger")
 _VERSION = struct.Struct("Q")
 
 
@@ -54,6 +54,8 @@ def work(root, role):
         name = random.randrange(NAMES)
         if role == "compactor":
             engine.maintain("sda", 0)
+        elif role == "merger":
+            engine.drive("sda", 0).log.merge_beside_writes()
         elif role == "reader":
             acknowledged = versions[name]
             assert version_in(engine, name) >= acknowledged

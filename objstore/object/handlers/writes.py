@@ -9,6 +9,8 @@ On an erasure-coded policy, one record prepares a fragment, and a later one comm
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import suppress
 from typing import NamedTuple
 
 from objstore.core.errors import DomainError
@@ -20,6 +22,7 @@ from objstore.object.context import ObjectContext
 from objstore.object.updates.held_rows import HeldRow, HeldRows
 from objstore.object.updates.stored_row import row_of
 from objstore.runtime.checksum import crc32c
+from objstore.runtime.green import Task, spawn
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, ETAG, Absent, Batch, StoredObject
 from objstore.wire.consistency.times import STALE_HEADERS
@@ -51,6 +54,7 @@ class RecordCommits:
     def __init__(self, context: ObjectContext, held: HeldRows) -> None:
         self._context = context
         self._held = held
+        self._follow_ups: dict[tuple[str, int], Task] = {}
 
     def commit(self, lane: str, records: list[ReceivedRecord]) -> None:
         """Commits the records of one drive and policy, and sets their results."""
@@ -66,7 +70,7 @@ class RecordCommits:
         except (DomainError, OSError):
             return
         try:
-            context.threads.run_short(device, self._commit, device, policy_index, writes)
+            follow_up = context.threads.run_short(device, self._commit, device, policy_index, writes)
         except BaseException as error:
             written = [record for record in records if record.status != DECLINED]
             change.end(has_failed=bool(written))
@@ -86,6 +90,14 @@ class RecordCommits:
                 elif NO_COMMIT not in parsed.headers:
                     rows.append(HeldRow(record, parsed, len(record.body)))
         self._held.hold(change, device, policy_index, rows)
+        if follow_up is not None:
+            running = self._follow_ups.get((device, policy_index))
+            if running is None or running.is_done:
+                self._follow_ups[device, policy_index] = spawn(self._follow_up, device, follow_up)
+
+    def _follow_up(self, device: str, work: Callable[[], None]) -> None:
+        with suppress(DomainError):  # The drive is out of service.
+            self._context.threads.run(device, work)
 
     def _parse(self, device: str, policy_index: int, record: ReceivedRecord) -> _Write | None:
         """Returns None for a record that is malformed, or whose body was damaged in transit."""
@@ -114,8 +126,8 @@ class RecordCommits:
             return None
         return record, parsed, self._context.address(parsed.path, policy_index)
 
-    def _commit(self, device: str, policy_index: int, writes: list[_Write]) -> None:
-        """Runs in a thread of the drive. The statuses that it sets are valid only if it returns."""
+    def _commit(self, device: str, policy_index: int, writes: list[_Write]) -> Callable[[], None] | None:
+        """Runs in a thread of the drive, and returns Batch.follow_up. The statuses are valid only if it returns."""
         context = self._context
         # The sync state is read first, as in ObjectContext.sync_headers().
         state = context.votes[policy_index].ballot(device)
@@ -130,6 +142,7 @@ class RecordCommits:
                     continue
                 if state is not None and address.partition not in state.partitions:
                     record.headers = STALE_HEADERS
+        return batch.follow_up
 
     def _write(self, batch: Batch, address: ObjectAddress, parsed: ObjectRecord, body: bytes) -> int:
         stored, headers = batch.stat(address), parsed.headers

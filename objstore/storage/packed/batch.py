@@ -224,6 +224,11 @@ class PackedBatch:
         elif self._writes is not None:
             self._writes.abandon()
 
+    @property
+    def follow_up(self) -> Callable[[], None] | None:
+        log = self._drive.log
+        return log.merge_beside_writes if log.wants_merge else None
+
     def stat(self, address: ObjectAddress) -> StoredObject | Absent:
         try:
             stored = (self._writes or self._resume()).stat(address)

@@ -28,7 +28,7 @@ from zlib import crc32
 from objstore.core.errors import LockTimeout
 from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.storage.packed.head import witness_path
-from objstore.storage.packed.index import Index, IndexDamaged
+from objstore.storage.packed.index import IndexDamaged
 from objstore.storage.packed.log import Log, Rebuilding
 from objstore.storage.packed.records import (
     ADDED,
@@ -173,9 +173,9 @@ class Compaction(NamedTuple):
                 self._erase_record(file.fd, key, entry)
                 dead_bytes[number] += entry.size
             self.log.fs.sync_data(file.fd)
-        with self.log.begin() as transaction:
-            if transaction.view.head.epoch == view.head.epoch:
-                Index.open(view.index.path, is_writer=True).note_erased(replaced[-1][0], dead_bytes, volumes)
+        # The next step rebuilds a damaged index, unless another process has already replaced it.
+        with suppress(IndexDamaged), self.log.index_writer(view) as index:
+            index.note_erased(replaced[-1][0], dead_bytes, volumes)
 
     def _erase_record(self, fd: int, key: bytes, entry: Entry) -> None:
         """Erases a record, provided that the volume has exactly that record at the place."""

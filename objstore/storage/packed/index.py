@@ -8,8 +8,8 @@
     sums          the sums (sums.py) of each partition that has objects
     summed        the checkpoint and the power of `sums`, which is ignored if it does not match `progress`
 
-Only the holder of the log's lock writes the index, and it merges a whole tail at once. SQLite has no checksums, so each
-row of `objects` carries its own. Every error is raised as an OSError.
+Only the holder of the index's lock (log.py) or a rebuild writes the index, and it merges a whole tail at once. SQLite
+has no checksums, so each row of `objects` carries its own. Every error is raised as an OSError.
 """
 
 from __future__ import annotations

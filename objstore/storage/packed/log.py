@@ -5,20 +5,22 @@ A transaction holds the log's lock, and commits in this order:
 1. Its records are appended to the last volume with one write.
 2. The volume is synced.
 3. The head is overwritten, which shows the records to all readers.
-4. If the tail is full, it is merged into the index.
+4. If the tail is full, it is merged into the index. A busy server avoids that with merge_beside_writes().
 
 Whoever finds the volume longer than the head says runs recovery first, so a crash at any step is harmless.
+
+The index has a lock of its own, whose holder never waits for the log's lock.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable, Collection
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
 from zlib import crc32
 
-from objstore.core.errors import DeviceUnavailable, LockTimeout
+from objstore.core.errors import DeviceUnavailable, DomainError, LockTimeout
 from objstore.runtime.clock import Clock
 from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.idle_files import IdleFiles
@@ -32,7 +34,7 @@ from objstore.storage.packed.rows import ENTRY, NAME_BYTES_MAX, OFFSET_BITS, OFF
 from objstore.storage.packed.view import ClosedView, LogView, Outdated
 from objstore.storage.packed.volumes import Descriptor, Scanned, UnknownVersion, Volume, read_manifest, write_manifest
 
-LOCK, RESERVE = ".lock", "reserve"
+LOCK, INDEX_LOCK, RESERVE = ".lock", ".lock-index", "reserve"
 LOCK_TIMEOUT_S = 10.0
 VOLUME_BYTES_MIN, VOLUME_BYTES_MAX = 64 << 20, 1 << 30
 """A volume is sealed at a sixteenth of the log's size, within these limits."""
@@ -147,26 +149,56 @@ class Log:
     def merge(self, view: LogView) -> None:
         """Merges the tail into the index. The caller holds the lock, so the tail does not change."""
         if view.tail.end != view.head.checkpoint:
-            index = Index.open(view.index.path, is_writer=True)
-            power = self.power()
-            power = index.progress().power if power is None else power
-            with view.mutex:
-                changed = {partition: group[0] for partition, group in view.tail.by_partition(power).items()}
+            with self.index_writer(view) as index:
+                self._publish_checkpoint(view, index.progress().checkpoint)
+                self._publish_checkpoint(view, self._merge_tail(view, index))
+                index.shrink_journal()
+
+    @property
+    def wants_merge(self) -> bool:
+        """Whether merge_beside_writes() is due. This makes no system call."""
+        view = self._view.get()
+        return view is not None and view.tail.is_nearly_full and self._may_retry_merge()
+
+    def merge_beside_writes(self) -> None:
+        """Merges the tail so far, while others append to it. The caller holds no lock.
+
+        A merge rewrites a page of the index for nearly every record, which takes longer than a write may wait.
+        """
+        try:
+            if (view := self.view()) is None:
+                return
+            with self.index_writer(view) as index:
+                view.refresh()
+                if not view.tail.is_nearly_full:
+                    return  # Another process has merged it.
+                checkpoint = self._merge_tail(view, index)
+                index.shrink_journal()
+            view.refresh()
+            with self.begin() as transaction:
+                if (transaction.view.identity, transaction.view.head.epoch) == (view.identity, view.head.epoch):
+                    self._publish_checkpoint(transaction.view, checkpoint)
+        except (OSError, Outdated, DomainError):
+            self._merge_failed_s = self.clock.monotonic()  # A write reports the error if it persists.
+
+    @contextmanager
+    def index_writer(self, view: LogView) -> Iterator[Index]:
+        """Takes the index's lock, and opens the index for writing."""
+        with self.fs.lock(f"{self.directory}/{INDEX_LOCK}", LOCK_TIMEOUT_S):
             try:
-                index.merge(view.tail, power, changed)
-            finally:
-                view.index.is_damaged |= index.is_damaged
-            self.publish(view, view.head._replace(checkpoint=view.tail.end))
-            index.shrink_journal()
+                yield Index.open(view.index.path, is_writer=True)
+            except IndexDamaged:
+                view.index.is_damaged = True
+                raise
 
     def merge_if_full(self, view: LogView) -> None:
         """Works like merge(), but only postpones the merge on a full or failing drive."""
-        if view.tail.is_full and self.clock.monotonic() - self._merge_failed_s >= _RETRY_S:
+        if view.tail.is_full and self._may_retry_merge():
             try:
                 self.merge(view)
             except IndexDamaged:
                 view.index.is_damaged = True
-            except OSError:
+            except (OSError, LockTimeout):
                 self._merge_failed_s = self.clock.monotonic()
 
     def verify_index(self, view: LogView) -> None:
@@ -204,6 +236,28 @@ class Log:
     def release_reserve(self) -> bool:
         """Frees the reserved space. Returns False if there was none."""
         return self.fs.unlink(f"{self.directory}/{RESERVE}")
+
+    def _may_retry_merge(self) -> bool:
+        return self.clock.monotonic() - self._merge_failed_s >= _RETRY_S
+
+    def _merge_tail(self, view: LogView, index: Index) -> int:
+        """Writes the tail to the index, unless the index is already ahead, and returns the index's checkpoint."""
+        progress, power = index.progress(), self.power()
+        power = progress.power if power is None else power
+        with view.mutex:
+            start, tail = view.head.checkpoint, view.tail.frozen()
+            changed = {partition: group[0] for partition, group in view.tail.by_partition(power).items()}
+        if not start <= progress.checkpoint <= tail.end:
+            raise IndexDamaged(index.path, "its checkpoint contradicts the head")
+        if progress.checkpoint != start or start == tail.end:
+            return progress.checkpoint
+        index.merge(tail, power, changed)
+        return tail.end
+
+    def _publish_checkpoint(self, view: LogView, checkpoint: int) -> None:
+        """Lets all processes drop the records that the index covers. The caller holds the log's lock."""
+        if view.head.checkpoint < checkpoint <= view.head.end:
+            self.publish(view, view.head._replace(checkpoint=checkpoint))
 
     def _keep_closed(self, view: LogView) -> None:
         self._closed = view.closed()

@@ -16,7 +16,7 @@ RECORDS_MAX = 8192
 BYTES_MAX = 64 << 20
 """A tail of this many records or bytes is merged into the index. The limits bound each process's memory and the time
 that it needs to start. Higher ones would make merges cheaper, because more rows would share a page of the index."""
-_OVERFULL = 4
+_NEARLY, _OVERFULL = 0.75, 4
 
 
 @dataclass(slots=True)
@@ -67,6 +67,11 @@ class LogTail:
         self._summed: _Summed | None = None
 
     @property
+    def is_nearly_full(self) -> bool:
+        """Whether a merge should begin in the background, so that it ends before a write has to wait for it."""
+        return len(self._keys) >= _NEARLY * RECORDS_MAX or self.size >= _NEARLY * BYTES_MAX
+
+    @property
     def is_full(self) -> bool:
         return len(self._keys) >= RECORDS_MAX or self.size >= BYTES_MAX
 
@@ -74,6 +79,12 @@ class LogTail:
     def is_overfull(self) -> bool:
         """Whether merges have failed for so long that the log must not grow until one succeeds."""
         return len(self._keys) >= _OVERFULL * RECORDS_MAX or self.size >= _OVERFULL * BYTES_MAX
+
+    def frozen(self) -> LogTail:
+        """Returns a copy of what a merge needs, which later records do not change."""
+        copy = LogTail(self.end)
+        copy.rows, copy.replaced, copy.dead_bytes = self.rows.copy(), self.replaced.copy(), self.dead_bytes.copy()
+        return copy
 
     def add(self, number: int, records: Iterable[Scanned], stored: Callable[[bytes], bytes]) -> bool:
         """Applies records of one volume. Returns False, having stopped, at a gap.
