@@ -42,6 +42,7 @@ from objstore.node.watchdog import spawn_watchdog
 from objstore.runtime import green
 from objstore.runtime.disk.drive_health import DRIVES
 from objstore.runtime.net.server_certificate import UnusableCertificate, load_pair
+from objstore.runtime.process import shutdown
 from objstore.runtime.process.priority import Priority, set_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
@@ -113,7 +114,7 @@ def serve(
     DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
     counts = request_counts.begin(server.role, server.node)
     try:
-        with server_identity(server) as with_gate:
+        with server_identity(server) as with_gate, shutdown.collecting() as shutdown_hooks:
             app, notes = build(server.ini, server.role)
             app = with_metrics(with_gate(app), server, counts)
         tls = tls_context(server)
@@ -149,6 +150,7 @@ def serve(
     worker.wait_for_stop()
     http.drain(worker.grace_s)
     task.join()
+    shutdown.run(shutdown_hooks)
     counts.count()
     if history is not None:
         _add(history, counts, is_end=True)

@@ -50,6 +50,7 @@ from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.devices import Devices
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.disk.guarded_devices import GuardedDevices
+from objstore.runtime.process import shutdown
 from objstore.storage.drive import ReplicationSlots
 from objstore.storage.engine import Engine, WriteSettings
 from objstore.storage.engines import EngineContext, engines_for
@@ -147,6 +148,8 @@ def build(
     )
     for resource in (devices, threads, replication.threads, context.changes, held):
         app.resources.callback(resource.close)
+    shutdown.register(held.close)
+    shutdown.register(context.changes.advance_markers)
     return app
 
 

@@ -143,6 +143,11 @@ class OpenChanges:
                 self._leave_later(device, state)
             state.failed_ns = min(began_ns, state.failed_ns or began_ns)
 
+    def advance_markers(self) -> None:
+        """Brings all markers up to date, so that the updater need not search the drives after a clean stop."""
+        for device, state in list(self._devices.items()):
+            self._advance_marker(device, state)
+
     def close(self) -> None:
         """Leaves the markers that are not in use to the updater, as the end of the process would."""
         for device, state in list(self._devices.items()):
@@ -156,17 +161,22 @@ class OpenChanges:
         self._later(ADVANCE_S, lambda: spawn(self._advance, device, state))
 
     def _advance(self, device: str, state: _Device) -> None:
-        """Advances the marker to the oldest change that is open now."""
         if state.is_closed:
             return
-        with suppress(OSError, DomainError):
-            # A marker that cannot be written covers too much, which is harmless.
-            oldest_ns = state.oldest_ns()
-            if oldest_ns != state.said_ns:
-                self._write_marker(device, state, oldest_ns)
+        self._advance_marker(device, state)
         state.is_settling = False
         if state.said_ns:
             self._advance_later(device, state)
+
+    def _advance_marker(self, device: str, state: _Device) -> None:
+        """Advances the marker to the oldest change that is open now."""
+        while state.saying is not None:
+            state.saying.wait()
+        with suppress(OSError, DomainError):
+            # A marker that cannot be written covers too much, which is harmless.
+            oldest_ns = state.oldest_ns()
+            if oldest_ns != state.said_ns and not state.is_closed:
+                self._write_marker(device, state, oldest_ns)
 
     def _write_marker(self, device: str, state: _Device, since_ns: int) -> None:
         """Writes the marker, or clears it if `since_ns` is 0.

@@ -13,6 +13,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 from objstore.core.hashing import HashSecrets
 from objstore.runtime.disk.fs import Fs
@@ -23,6 +24,9 @@ from objstore.storage.outbox.pending import DeferredUpdate
 from objstore.storage.replicas import DamagedObject, OpenReplica
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.expiry_queue import ExpiryQueue
+
+_SCANNED_AHEAD = 100_000
+"""Storing a row is slower than a client's write. A scan that waited for each row would find ever more new writes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +53,9 @@ class UnreportedRows:
         # One scan serves all markers, because their processes had ended before it began.
         marks = {mark.path: mark.since_ns for mark in intent_markers.abandoned(self.fs, self.layout, self.boot)}
         since_ns = min((each for each in marks.values() if each is not None), default=None)
-        count = 0 if since_ns is None else sum(self._keep(*found) for found in self._since(since_ns))
+        changed, count = iter(()) if since_ns is None else self._since(since_ns), 0
+        while some := list(islice(changed, _SCANNED_AHEAD)):
+            count += sum(self._keep(*found) for found in some)
         for mark in intent_markers.abandoned(self.fs, self.layout, self.boot):
             if (mark.path, mark.since_ns) in marks.items():
                 self.fs.unlink(mark.path)

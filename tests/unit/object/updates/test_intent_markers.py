@@ -237,3 +237,14 @@ def test_copies_that_a_replicator_brings_are_no_open_changes(tmp_path, outbox, c
     node = ObjectNode(tmp_path, outbox=outbox, clock=clock)
     assert node.put(PATH, b"x", f"{START_S:.5f}", x_backend_replication="true").status == 201
     assert outbox.marks == []
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_a_stopping_server_clears_its_marker_unless_a_change_has_failed(changes, outbox, has_failed):
+    change = changes.change("sdb1")
+    change.begin()
+    changes.advance_markers()
+    assert not said(outbox)[1]
+    change.end(has_failed=has_failed)
+    changes.advance_markers()
+    assert said(outbox)[1] != has_failed
