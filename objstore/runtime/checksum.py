@@ -1,6 +1,6 @@
 """The CRC32C that protects a body between its PUT and every later read, and the CRCs that S3 clients use.
 
-This is the only module that imports google_crc32c and anycrc. Their C code runs at memory speed, ten or more times as
+This is the only module that imports crc32c and anycrc. Their C code runs at memory speed, ten or more times as
 fast as MD5. Object metadata and footers hold the CRC32C as 8 lower-case hex digits.
 """
 
@@ -12,25 +12,22 @@ from collections.abc import Callable
 from typing import Protocol
 
 import anycrc
-from google_crc32c import extend
+from crc32c import crc32c as _crc32c
 
 BLOCK_BYTES = 1 << 18
 """The size of each read from a file: large enough to run at memory speed, and small enough to stay in the L2 cache."""
 
 EMPTY = 0
 
-_LONG_BYTES = 1 << 14
-"""From this size on, anycrc computes a CRC32C sooner than google_crc32c, whose calls have less overhead. The latter
-also bypasses the L2 cache, which makes it up to three times as slow on Intel servers."""
+_KEEP_GIL = 0
+"""Winning the GIL back can take longer than the CRC32C of a block of several MiB."""
 _CRC32, _CRC32C, _CRC64NVME = anycrc.Model("CRC32"), anycrc.Model("CRC32C"), anycrc.Model("CRC64-NVME")
 _MODELS = {"crc32": _CRC32, "crc32c": _CRC32C, "crc64nvme": _CRC64NVME}
 
 
 def crc32c(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> int:
     """Returns the CRC32C of the bytes that `previous` covers, followed by `data`."""
-    if len(data) < _LONG_BYTES:
-        return int(extend(previous, data if isinstance(data, bytes) else bytes(data)))
-    return int(_CRC32C.calc(data, previous))
+    return _crc32c(data, previous, _KEEP_GIL)
 
 
 def crc32(data: bytes | bytearray | memoryview, previous: int = EMPTY) -> int:

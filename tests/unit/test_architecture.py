@@ -33,7 +33,7 @@ FENCED = {
     "xattr": "cli/doctor/drives.py",
     "netifaces": "runtime/net/interfaces.py",
     "setproctitle": "runtime/process/current.py",
-    "google_crc32c": "runtime/checksum.py",
+    "crc32c": "runtime/checksum.py",
     "anycrc": "runtime/checksum.py",
     "pyeclib": "erasure/library.py",
     "ldap3": "middleware/auth/ldap/connection.py",
