@@ -10,10 +10,8 @@ from typing import NamedTuple
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.header import HEADER_BYTES, Buffer, sealed_header, write_identity
 from objstore.erasure.library import driver_of
+from objstore.erasure.parity import parity_coder_of
 from objstore.runtime.checksum import EMPTY, combined, crc32c
-
-_SLICE_BYTES = 1 << 18
-"""The library makes three copies of its input. Of this much at a time, they stay in the processor's cache."""
 
 
 class EncodedFragment(NamedTuple):
@@ -73,39 +71,18 @@ def encode_whole(scheme: ErasureScheme, body: bytes, etag: str) -> list[bytes]:
 
 def _sealed(scheme: ErasureScheme, segment: Buffer, number: int, md5: bytes) -> tuple[list[EncodedFragment], list[int]]:
     """Returns the fragments of a segment and the CRC32Cs of their payloads."""
-    if len(segment) == scheme.segment_size and _is_sliceable(scheme):
-        headers, (payloads, crcs) = _full_headers(scheme), _in_slices(scheme, memoryview(segment))
+    view = memoryview(segment)
+    if len(view) == scheme.segment_size and not view.readonly and (coder := parity_coder_of(scheme)):
+        headers, payloads = _full_headers(scheme), coder.payloads(view)
     else:
         headers = driver_of(scheme).encode(bytes(segment))
-        payloads = [[memoryview(fragment)[HEADER_BYTES:]] for fragment in headers]
-        crcs = [crc32c(payload) for (payload,) in payloads]
+        payloads = [memoryview(fragment)[HEADER_BYTES:] for fragment in headers]
+    crcs = [*map(crc32c, payloads)]
     identity = write_identity(md5, crcs[: scheme.data_fragments])
     return [
-        EncodedFragment(sealed_header(header, identity, number, crc), payload)
+        EncodedFragment(sealed_header(header, identity, number, crc), (payload,))
         for header, payload, crc in zip(headers, payloads, crcs, strict=True)
     ], crcs
-
-
-def _is_sliceable(scheme: ErasureScheme) -> bool:
-    """Returns whether each byte of parity depends only on the bytes at its own offset, and no padding is needed."""
-    size = scheme.segment_size
-    return scheme.ec_type.startswith("isa_l") and size > _SLICE_BYTES and size % scheme.data_fragments == 0
-
-
-def _in_slices(scheme: ErasureScheme, segment: memoryview) -> tuple[list[list[memoryview]], list[int]]:
-    """Returns the payloads of a whole segment's fragments, and their CRC32Cs."""
-    count, encode = scheme.data_fragments, driver_of(scheme).encode
-    size, step = len(segment) // count, _SLICE_BYTES // count
-    data = [segment[index * size : (index + 1) * size] for index in range(count)]
-    parity: list[list[memoryview]] = [[] for _ in range(scheme.parity_fragments)]
-    crcs = [EMPTY] * scheme.fragment_count
-    for start in range(0, size, step):
-        encoded = encode(b"".join([each[start : start + step] for each in data]))
-        slices = [memoryview(each)[HEADER_BYTES:] for each in encoded]
-        crcs = [*map(crc32c, slices, crcs)]
-        for pieces, piece in zip(parity, slices[count:], strict=True):
-            pieces.append(piece)
-    return [*([each] for each in data), *parity], crcs
 
 
 @cache

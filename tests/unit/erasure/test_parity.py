@@ -1,0 +1,31 @@
+"""The direct call of ISA-L yields the same fragments as pyeclib."""
+
+import random
+
+import pytest
+
+from objstore.core.policy import ErasureScheme
+from objstore.erasure import parity
+from objstore.erasure.encoder import Encoder
+
+
+@pytest.mark.parametrize("ec_type", ["isa_l_rs_cauchy", "isa_l_rs_vand"])
+@pytest.mark.parametrize(("data", "extra"), [(2, 2), (4, 2), (5, 3), (10, 4)])
+@pytest.mark.parametrize("fragment_bytes", [7, 4099, 1 << 16])
+def test_a_writable_segment_gets_the_fragments_of_the_library(ec_type, data, extra, fragment_bytes):
+    scheme = ErasureScheme(data, extra, ec_type, data * fragment_bytes)
+    segment = random.Random(data).randbytes(scheme.segment_size)
+    direct, by_library, buffer = Encoder(scheme), Encoder(scheme), bytearray(segment)
+    fragments = direct.encode(buffer)
+    assert fragments[0].payload[0].obj is buffer
+    assert [*map(bytes, fragments)] == [*map(bytes, by_library.encode(segment))]
+    assert (direct.archive_crcs, buffer) == (by_library.archive_crcs, segment)
+
+
+def test_a_segment_that_needs_padding_is_left_to_the_library():
+    assert parity.parity_coder_of(ErasureScheme(3, 2, segment_size=1 << 20)) is None
+
+
+def test_a_coder_that_disagrees_with_the_library_is_not_used(monkeypatch):
+    monkeypatch.setattr(parity.ParityCoder, "payloads", lambda self, segment: [segment[:1031]] * 4)
+    assert parity.parity_coder_of.__wrapped__(ErasureScheme(2, 2)) is None
