@@ -27,10 +27,11 @@ MORE = _socket.MSG_MORE
 _SENDFILE_BYTES = 1 << 20
 """The most bytes per sendfile call, so that a green thread with a large cached file lets others run in between."""
 
-_BULK_BYTES = 1 << 18
-"""A reader that wants at least this many bytes is woken when this many have arrived, and not for every packet."""
+_BULK_BYTES, _BULK_BYTES_MAX = 1 << 18, 1 << 21
+"""A reader that wants at least the first number of bytes is not woken for every packet, but when all of them or the
+second number have arrived."""
 _BULK_WAIT_S = 0.2
-"""The longest time that such a reader waits for _BULK_BYTES."""
+"""The longest time that such a reader waits for them."""
 
 
 class Stream(Protocol):
@@ -176,13 +177,15 @@ class PlainStream:
         return count
 
     def _recv_bulk_into(self, view: memoryview) -> int | None:
-        """Reads once _BULK_BYTES have arrived or _BULK_WAIT_S has passed. Returns None if nothing has arrived.
+        """Reads once enough bytes have arrived or _BULK_WAIT_S has passed. Returns None if nothing has arrived.
 
         Every wake-up of a reader costs the sender an interrupt and this process an iteration of the hub, so a fast
         sender's bytes are read in large pieces. The low-water mark is always reset before this method returns.
         """
         low_water_mark = self._socket.setsockopt
-        low_water_mark(_socket.SOL_SOCKET, _socket.SO_RCVLOWAT, _BULK_BYTES)
+        low_water_mark(_socket.SOL_SOCKET, _socket.SO_RCVLOWAT, min(len(view), _BULK_BYTES_MAX))
+        # The last read found nothing, so a remembered edge is stale.
+        self.watch.is_readable = False
         try:
             with suppress(TimedOut):
                 self.watch.wait_readable(monotonic() + _BULK_WAIT_S)
