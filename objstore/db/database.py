@@ -529,7 +529,7 @@ def _append(database: Database, records: Sequence[bytes]) -> None:
         # If the caller is killed, the tail stays with the thread that may still use it.
         tail = shared.tails.take(location)
         try:
-            tail, size_bytes = shared.threads.run_short(
+            tail, size_bytes = shared.threads.run_batch(
                 location.device_path, _append_at, shared.fs, location, tail, records
             )
         except DeviceUnavailable:

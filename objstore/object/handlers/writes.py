@@ -70,7 +70,7 @@ class RecordCommits:
         except (DomainError, OSError):
             return
         try:
-            follow_up = context.threads.run_short(device, self._commit, device, policy_index, writes)
+            follow_up = context.threads.run_batch(device, self._commit, device, policy_index, writes)
         except BaseException as error:
             written = [record for record in records if record.status != DECLINED]
             change.end(has_failed=bool(written))

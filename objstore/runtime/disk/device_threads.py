@@ -4,6 +4,7 @@ The hub makes no call that can wait for a drive, so a hung drive occupies only i
 
                   changes the disk: a started call is awaited      only reads: abandoned when the breaker opens
     short work    run_short()                                      read_short()
+    a batch       run_batch()
     long work     run(), start()                                   read()
 
 Short work is a few system calls, usually on a warm cache. The hub blocks for it, for at most HOLD_S or until the thread
@@ -90,6 +91,16 @@ class DeviceThreads:
             return function(*args, **kwargs)
         return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=True).join()
 
+    def run_batch(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Works like run_short(), but does not block the hub.
+
+        The writes of a batch share its system calls, and the hub has little to do until it ends. Waking the hub at the
+        sync would cost more than competing with it.
+        """
+        if green.is_in_pool():
+            return function(*args, **kwargs)
+        return self._start(device, partial(function, *args, **kwargs), DriveCall(), is_short=True, holds=False).join()
+
     def read_short(self, device: str, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         if green.is_in_pool():
             return function(*args, **kwargs)
@@ -151,7 +162,9 @@ class DeviceThreads:
             for pool in (threads.long, threads.reads, threads.writes):
                 pool.close()
 
-    def _start(self, device: str, function: Callable[[], T], call: DriveCall, *, is_short: bool) -> ThreadJob[T]:
+    def _start(
+        self, device: str, function: Callable[[], T], call: DriveCall, *, is_short: bool, holds: bool = True
+    ) -> ThreadJob[T]:
         threads = self._of(device)
         drive = threads.drive
         if drive is not None and not call.is_cleanup:
@@ -160,7 +173,7 @@ class DeviceThreads:
         short = threads.reads if call.is_read or call.is_cleanup else threads.writes
         if not is_short:
             job = threads.long.start(function)
-        elif monotonic() < threads.hold_from or short.busy >= SHORT_THREADS:
+        elif not holds or monotonic() < threads.hold_from or short.busy >= SHORT_THREADS:
             job = short.start(function)
         else:
             job, is_in_time = short.start_holding(function, HOLD_S)
