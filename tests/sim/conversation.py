@@ -237,6 +237,7 @@ class Conversation:
             content=hashlib.md5(body).hexdigest() if request.size else "",
             tag=request.tag,
             source=request.source,
+            is_streamed=bool(request.size and self._padding),
         )
         self._told[begun.number] = begun
         answer = self._answer(request, body)

@@ -4,9 +4,10 @@
     404, 412, 304 …   the operation had no effect, and the status reveals something about the state
     5xx, no response  the operation may have taken effect, may do so later, or may never
 
-The model allows the two exceptions that doc/operations/consistency.md names. A PUT that fails while its container is
+The model allows three exceptions that doc/operations/consistency.md names. A PUT that fails while its container is
 being deleted may take effect and then be rolled back. The body of a PUT without a response may become visible under the
-metadata of a POST.
+metadata of a POST. A large unconditional upload may lose to a concurrent conditional write, or get the metadata of a
+concurrent POST.
 
 Every write of an object or of metadata stores a unique tag in the metadata, so a read identifies the write that it
 sees. A container is modelled as a name without content.
@@ -68,6 +69,7 @@ class Operation:
     content, tag: The values that are written. content is an ETag. For a COPY it comes from the response, if present.
     found: The state that a GET or HEAD returned.
     listed: The names in a listing, with ETags for objects.
+    is_streamed: Whether the body is too large for the proxy to send it again.
     """
 
     number: int
@@ -83,6 +85,7 @@ class Operation:
     source: str = ""
     found: State | None = None
     listed: Mapping[str, str] | None = field(default=None, hash=False)
+    is_streamed: bool = False
 
     @property
     def container(self) -> str:
@@ -132,7 +135,7 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
     for each in operations:
         # A COPY's response may be missing or omit the ETag. A read that finds its tag also reveals its content.
         content = each.content or (contents.get((each.path, each.tag), UNKNOWN) if each.source else "")
-        answered = each.answered if each.is_known else NEVER
+        answered = each.answered if each.is_known and not _may_be_superseded(each, operations) else NEVER
         for path, need, effect in _said(each):
             if (path, each.found) in below_posts:
                 need = replace(need, tag=None)
@@ -146,15 +149,28 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
 
 
 def _below_posts(operations: Sequence[Operation]) -> set[tuple[str, State]]:
-    """Returns the names and states in which a PUT without a response is visible under a possibly newer POST."""
+    """Returns the names and states in which the body of a PUT may be visible under the metadata of an earlier POST."""
     puts = [each for each in operations if _EFFECTS.get(each.verb) is Effect.PUT and not each.is_known]
     posts = [each for each in operations if each.verb is Verb.POST]
-    return {
-        (put.path, State(put.content, post.tag))
-        for put in puts
-        for post in posts
-        if put.content and put.path == post.path and put.sent < post.answered + CLOCKS_APART_S
-    }
+    pairs = [(put, post) for put in puts for post in posts if put.sent < post.answered + CLOCKS_APART_S]
+    pairs += [(put, post) for put in filter(_is_plain_upload, operations) for post in posts if _overlap(put, post)]
+    return {(put.path, State(put.content, post.tag)) for put, post in pairs if put.content and put.path == post.path}
+
+
+def _may_be_superseded(put: Operation, operations: Sequence[Operation]) -> bool:
+    """Returns whether this is a large upload that no read has found, and that a conditional write has overlapped."""
+    if not _is_plain_upload(put) or any(each.found and each.found.content == put.content for each in operations):
+        return False
+    writes = [each for each in operations if each.path == put.path and each.condition and each.verb in _EFFECTS]
+    return any((each.is_done or not each.is_known) and _overlap(put, each) for each in writes)
+
+
+def _is_plain_upload(each: Operation) -> bool:
+    return each.is_streamed and each.is_done and each.condition is None
+
+
+def _overlap(one: Operation, other: Operation) -> bool:
+    return one.sent < other.answered and other.sent < one.answered
 
 
 def _may_be_taken_back(put: Operation, operations: Iterable[Operation]) -> bool:

@@ -1,5 +1,7 @@
 """tests/sim/judge.py finds impossible responses and reports the operations that prove each violation."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.sim.judge import Kind, violations
@@ -134,3 +136,18 @@ def test_a_violation_reads_as_a_sentence():
         "c/o: an object that came back after its DELETE: #1 1.000–1.500 p0 PUT c/o writes a+a → 201; "
         "#2 2.000–2.500 p0 DELETE c/o → 204; #3 3.000–3.500 p0 GET c/o → 200 finds a+a"
     )
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_streamed", "is_allowed"),
+    [
+        (["| put a", "create b 201", "get b"], True, True),
+        (["| put a", "create b 201", "get b"], False, False),
+        (["put a", "create b 201", "get b"], True, False),
+        (["| put a", "get a", "create b 201", "get b"], True, False),
+        (["put b", "| put a", "create d 412", "get b"], True, False),
+    ],
+)
+def test_only_a_large_upload_that_nobody_has_read_may_lose_to_a_concurrent_condition(lines, is_streamed, is_allowed):
+    *before, last = [replace(each, is_streamed=is_streamed and each.content == "a") for each in story("make c", *lines)]
+    assert (not violations([*before, replace(last, sent=200.0, answered=201.0)])) == is_allowed
