@@ -33,6 +33,7 @@ from objstore.db.kind import DatabaseKind
 from objstore.db.location import Location
 from objstore.db.merge import ContainerRow, ObjectRow
 from objstore.db.rows import merge_container_rows, merge_object_rows
+from objstore.db.sync_points import INCOMING, max_row, raise_sync_points
 from objstore.replication.in_sync_cache import InSyncCache
 from objstore.ring.formats.ring_file import load
 from objstore.ring.model import ReplicaLocation, Ring
@@ -309,7 +310,7 @@ class _Disks:
         self, kind: DatabaseKind, names: tuple[str, ...], initialize: Callable[[sqlite3.Connection, str], None]
     ) -> None:
         """Builds a database once, in memory, and writes it to each primary. The replicas differ only in their
-        fixed-length id."""
+        fixed-length id and their sync points."""
         digest = self._cluster.secrets.digest(*names)
         ring = self.rings[kind.server]
         partition = ring.partition(digest)
@@ -318,12 +319,16 @@ class _Disks:
         connection.execute("BEGIN")
         initialize(connection, f"{new_id}-{DEVICE}")
         connection.execute("COMMIT")
-        content = connection.serialize()
-        connection.close()
-        for node in ring.primaries(partition):
+        ids = {node: str(uuid.uuid4()) for node in ring.primaries(partition)}
+        last_row = max_row(connection, "container" if kind is broker.KIND else "object")
+        for node, own_id in ids.items():
+            # Without sync points, the first write would make each replicator offer every row.
+            connection.execute(f"DELETE FROM {INCOMING}")
+            raise_sync_points(connection, [(f"{each}-{DEVICE}", last_row) for each in ids.values() if each != own_id])
             place = Location(self._device(kind.server, node), kind.datadir, str(partition), digest.hex())
             os.makedirs(place.directory)
-            Path(place.new_path).write_bytes(content.replace(new_id.encode(), str(uuid.uuid4()).encode()))
+            Path(place.new_path).write_bytes(connection.serialize().replace(new_id.encode(), own_id.encode()))
+        connection.close()
 
     def _device(self, kind: str, node: ReplicaLocation) -> str:
         return f"{self._directory.nodes}/{self.node(kind, node)}/{node.name}"

@@ -13,7 +13,8 @@ stop and after SIGKILL.
 idle: Measures the CPU time of all processes, including the auditors, while no client sends a request.
 
 requests: Measures the CPU time of all processes for each PUT, GET, HEAD and DELETE, through the Swift API. Reads and
-deletions go to scattered objects of the fill. Compare the figures of two values of --objects.
+deletions go to scattered objects of the fill. The same requests go in turns to a second cluster, which has a tenth of
+the objects in as many containers. The files of both are first read into the page cache.
 
 writes: Measures the CPU time that replication adds to a stream of small PUTs, and counts the objects that it sends.
 
@@ -36,8 +37,8 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TextIO
 
@@ -62,8 +63,9 @@ REPLICATION_MS_PER_PUT = 0.1
 RESTORED_S = 70.0
 """One pass of the node that has lost the replica notices that, and one pass of another node restores it."""
 INTERVAL_S = 30.0
-_OBJECTS_PER_CONTAINER = 100_000
-_REQUESTS = 15_000
+GROWTH = 1.2
+"""The factor by which ten times as many objects may raise the cost of a request."""
+_REQUESTS, _TURNS = 15_000, 10
 _PATIENCE_S = 900.0
 _SENT = re.compile(r"pass ended daemon=object-replicator .* objects=(\d+)")
 
@@ -76,6 +78,7 @@ class Bench:
     contents: Contents
     seconds: float
     stdout: TextIO
+    engine: str
     _streams: int = 0
 
     def rebuild(self) -> bool:
@@ -127,19 +130,23 @@ class Bench:
         return percent < IDLE_PERCENT
 
     def requests(self) -> bool:
-        contents, costs = self.contents, {}
-        chosen = random.sample(range(contents.objects), min(contents.objects, _REQUESTS))
-        paths = [f"/v1/{ACCOUNT}/{container_name(each % contents.containers)}/o{each:08d}" for each in chosen]
-        with self._running():
-            self._wait_for_passes(1)
-            headers = (("Host", "localhost"), ("X-Auth-Token", self.cluster.token()))
-            # The PUTs restore what the DELETEs have removed, so the cluster can be used again.
-            for method in ("GET", "HEAD", "DELETE", "PUT"):
-                before_s, body = self._used_s(), contents.body if method == "PUT" else b""
-                load.run(load.Small(self.cluster.address, method, paths, headers, body, time_limit_s=_PATIENCE_S))
-                costs[method] = (self._used_s() - before_s) / len(paths) * 1e3
-        self._show(f"requests: CPU-ms each: {_listed(costs)}")
-        return True
+        path, ratios = self.cluster.directory.root, []
+        fewer = replace(self.contents, objects=self.contents.objects // 10)
+        with filled(path.with_name(f"{path.name}-tenth"), fewer, self.engine) as cluster:
+            small = replace(self, cluster=cluster, contents=fewer)
+            count = min(fewer.objects, _REQUESTS)
+            sides = [(each, each._scattered_paths(count)) for each in (small, self)]
+            with small._running(), self._running():
+                self._wait_for_passes(1)
+                # The PUTs restore what the DELETEs have removed, so the clusters can be used again.
+                for method in ("GET", "HEAD", "DELETE", "PUT"):
+                    few_ms, many_ms = self._costs_ms(method, sides)
+                    ratios.append(many_ms / few_ms)
+                    self._show(
+                        f"requests: {method} takes {many_ms:.2f} CPU-ms, and {few_ms:.2f} with {fewer.objects} "
+                        f"objects; ratio {ratios[-1]:.2f} (budget {GROWTH})"
+                    )
+        return max(ratios) <= GROWTH
 
     def writes(self) -> bool:
         # The servers' share can only be told from that of the PUTs in a pass that runs after the stream has ended.
@@ -181,6 +188,26 @@ class Bench:
             elapsed_s = time.monotonic() - began_s
         self._show(f"loss: restored after {elapsed_s:.0f} s (budget {RESTORED_S:g}), during {count} other PUTs")
         return elapsed_s < RESTORED_S
+
+    def _scattered_paths(self, count: int) -> list[str]:
+        chosen = random.sample(range(self.contents.objects), count)
+        return [f"/v1/{ACCOUNT}/{container_name(each % self.contents.containers)}/o{each:08d}" for each in chosen]
+
+    @staticmethod
+    def _costs_ms(method: str, sides: Sequence[tuple[Bench, list[str]]]) -> list[float]:
+        """Returns each cluster's CPU time per request, including its background work during the other's turns."""
+        for bench, _ in sides:
+            _read_into_cache(bench.cluster.directory.nodes)
+        before_s = [bench._used_s() for bench, _ in sides]
+        for turn in range(_TURNS):
+            for bench, paths in sides:
+                headers = (("Host", "localhost"), ("X-Auth-Token", bench.cluster.token()))
+                some, body = paths[turn::_TURNS], bench.contents.body if method == "PUT" else b""
+                load.run(load.Small(bench.cluster.address, method, some, headers, body, time_limit_s=_PATIENCE_S))
+        return [
+            (bench._used_s() - start_s) / len(paths) * 1e3
+            for (bench, paths), start_s in zip(sides, before_s, strict=True)
+        ]
 
     @contextmanager
     def _running(self, *options: str, interval_s: float = INTERVAL_S) -> Iterator[None]:
@@ -258,6 +285,22 @@ class Bench:
         print(line, file=self.stdout, flush=True)
 
 
+@contextmanager
+def filled(path: Path, contents: Contents, engine: str) -> Iterator[Cluster]:
+    """Provides the stopped cluster in a directory, which is created and filled unless it exists."""
+    with closing(like_a_newcomers(path, "--engine", engine)) as cluster:
+        if not cluster.directory.exists:
+            fill(cluster.init().directory, contents)
+        yield cluster
+
+
+def _read_into_cache(folder: Path) -> None:
+    for path in filter(Path.is_file, folder.rglob("*")):
+        with suppress(FileNotFoundError), path.open("rb") as file:
+            while file.read(load.MIB):
+                continue
+
+
 def _listed(by_name: dict[str, float]) -> str:
     return ", ".join(f"{name} {figure:.3f}" for name, figure in by_name.items())
 
@@ -273,22 +316,20 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     )
     parser.add_argument("what", nargs="+", choices=MEASUREMENTS)
     parser.add_argument("--objects", type=int, default=100_000, help="default: %(default)s")
+    parser.add_argument("--containers", type=int, default=1, help="default: %(default)s")
     parser.add_argument("--bytes", type=int, default=4096, help="size of each object (default: %(default)s)")
     parser.add_argument("--engine", choices=("packed", "files"), default="packed", help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=60.0, help="duration of idle and writes (default: 60)")
     parser.add_argument("--dir", type=Path, help="keep the cluster here, and reuse it if it exists")
     options = parser.parse_args(argv)
-    contents = Contents(options.objects, 0, -(-options.objects // _OBJECTS_PER_CONTAINER), options.bytes)
+    contents = Contents(options.objects, 0, options.containers, options.bytes)
 
-    with tempfile.TemporaryDirectory(prefix="many-objects-") as folder:
-        cluster = like_a_newcomers(options.dir or Path(folder) / "cluster", "--engine", options.engine)
-        try:
-            if not cluster.directory.exists:
-                fill(cluster.init().directory, contents)
-            bench = Bench(cluster, contents, options.seconds, stdout)
-            return int(not all([MEASUREMENTS[name](bench) for name in options.what]))
-        finally:
-            cluster.close()
+    with (
+        tempfile.TemporaryDirectory(prefix="many-objects-") as folder,
+        filled(options.dir or Path(folder) / "cluster", contents, options.engine) as cluster,
+    ):
+        bench = Bench(cluster, contents, options.seconds, stdout, options.engine)
+        return int(not all([MEASUREMENTS[name](bench) for name in options.what]))
 
 
 if __name__ == "__main__":
