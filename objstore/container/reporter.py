@@ -27,13 +27,16 @@ from objstore.wire.update_targets import UpdateTarget
 
 NOTED_MAX = 10_000
 """The number of containers that are recorded between two rounds. The updater finds any further ones."""
+BUSY_SHARE, INTERVALS_MAX = 0.05, 15
+"""A report costs as much as dozens of rows. If many containers change, the pause after a round therefore grows until
+the rounds take this share of the time, but not beyond this many intervals."""
 
 
 class CountReporter:
     """The periodic reporter of one process.
 
     nodes_of: Returns the servers of an account.
-    interval_s: The time between rounds; 0 disables reports.
+    interval_s: The shortest time between rounds; 0 disables reports.
     is_handoff: Returns whether a drive is a handoff for a partition.
     shards: Also reports the counts of a shard to its root.
     """
@@ -89,12 +92,14 @@ class CountReporter:
         self._is_closed = True
 
     def _run(self) -> None:
+        round_s = 0.0
         try:
             while self._noted:
-                green.sleep(self._interval_s)
-                noted, self._noted = self._noted, {}
+                green.sleep(pause_s(self._interval_s, round_s))
+                noted, self._noted, began_s = self._noted, {}, green.monotonic()
                 for path, broker in noted.values():
                     self._report_one(path, broker)
+                round_s = green.monotonic() - began_s
         finally:
             self._is_running = False
 
@@ -104,3 +109,8 @@ class CountReporter:
                 self.report(path, broker)
         except Exception as error:  # One failure must not prevent the reports of the other containers.
             self._logger.warning("container=%r error=%r: counts not reported to the account", path.name, error)
+
+
+def pause_s(interval_s: float, round_s: float) -> float:
+    """Returns the time until the next round, if the last one has taken round_s."""
+    return min(max(interval_s, round_s / BUSY_SHARE), interval_s * INTERVALS_MAX)

@@ -19,5 +19,8 @@ class ContainerServerSettings(DatabaseServerSettings):
         "127.0.0.1", names, "Hosts that X-Container-Sync-To may name.", advanced=True
     )
     report_interval: float = setting(
-        "2", decimal(0), "Seconds until changed counts are reported to the account; 0: only the updater reports them."
+        "2",
+        decimal(0),
+        "Seconds until changed counts are reported to the account, or up to 15 times as long while many containers "
+        "keep changing. With 0, only the updater reports them.",
     )

@@ -5,7 +5,7 @@ import pytest
 from objstore.config.cluster import Cluster
 from objstore.container.account_update import AccountUpdates
 from objstore.container.app import make_app
-from objstore.container.reporter import CountReporter
+from objstore.container.reporter import CountReporter, pause_s
 from objstore.container.settings import ContainerServerSettings
 from objstore.core.limits import Limits
 from objstore.core.names import BackendPath
@@ -153,3 +153,8 @@ def test_a_deleted_container_with_a_row_that_may_be_taken_back_is_not_reported(t
     put_row(app, "o", 11, other)
     until(lambda: any(target.endswith("/other") for _, target, _ in accounts.told))
     assert {count for _, target, count in accounts.told if target.endswith("/c")} == counts
+
+
+@pytest.mark.parametrize(("round_s", "expected_s"), [(0, 2), (0.05, 2), (0.5, 10), (60, 30)])
+def test_long_rounds_of_reports_lengthen_the_pause_up_to_a_limit(round_s, expected_s):
+    assert pause_s(2.0, round_s) == expected_s
