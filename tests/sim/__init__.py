@@ -17,6 +17,7 @@
     python -m tests.sim --mix events --seeds 1..40     every acknowledged change reaches its target (events.py)
     python -m tests.sim --engine memory --seeds 1..40  any mix, with the objects in the memory engine (stores.py)
     python -m tests.sim --scheme 2+2 --mix reads       the objects are erasure-coded (fragments.py, campaign.py)
+    python -m tests.sim --scheme 2+2 --mix lone-commit one of the directed scenarios of fragment_scenarios.py
 
 The code under test is objstore itself: the proxy application, the HTTP client and server with their framing, the three
 storage servers with their engine and brokers, SQLite, rings from the real builder, and every daemon with its runner.

@@ -5,8 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.erasure import decoder
 from objstore.object import response_body
+from objstore.object.passes.reconstruct.catch_up import CatchUpCheck
+from objstore.object.passes.reconstruct.transfers import FragmentTransfers
+from objstore.object.passes.replicate.transfer import TransferResult
+from objstore.proxy.policy_types import erasure_writer
 from objstore.proxy.write import fragment_write
 from objstore.replication.fragments import rebuild
 from objstore.replication.fragments.settle import Settlement
@@ -17,6 +22,16 @@ from objstore.wire.fragments import DISCARD, commit_headers
 def _one_phase() -> None:
     """A small PUT commits each fragment as it arrives, and so drops the old version before the new one is safe."""
     fragment_write.NO_COMMIT, fragment_write.PREPARE_ONLY = "x-nothing", ("X-Nothing", "True")
+
+
+def _k_is_enough() -> None:
+    """A PUT is committed and acknowledged with k fragments."""
+    erasure_writer.fragment_write_quorum = lambda scheme: scheme.data_fragments
+
+
+def _prepared_ignored() -> None:
+    """Nobody rolls a prepared version forward, although a silent member may have committed it."""
+    FragmentQuorum.may_be_committed = lambda *_: False
 
 
 def _discarded_by_age() -> None:
@@ -33,6 +48,11 @@ def _discarded_by_age() -> None:
 def _never_settled() -> None:
     """The reconstructor leaves prepared versions alone."""
     Settlement.run = lambda *_, **__: False
+
+
+def _in_sync_unrebuilt() -> None:
+    """A stale drive counts as in sync before its fragments are rebuilt."""
+    CatchUpCheck.__call__ = lambda self, lacking, partitions: set(partitions)
 
 
 def _wrong_index_rebuilt() -> None:
@@ -52,10 +72,23 @@ def _fragments_unverified() -> None:
     ssync_sender.parse_crc = lambda text: None
 
 
+def _handed_off_unconfirmed() -> None:
+    """A handoff removes its fragments without copying them."""
+
+    def confirm(self: FragmentTransfers, node: Any, device: str, subject: Any, batch: Any) -> TransferResult:
+        return TransferResult(confirmed=frozenset(each.hash_hex for each in batch))
+
+    FragmentTransfers.confirm = confirm
+
+
 MUTATIONS: dict[str, Callable[[], None]] = {
     "one phase": _one_phase,
+    "k is enough": _k_is_enough,
+    "prepared ignored": _prepared_ignored,
     "discarded by age": _discarded_by_age,
     "never settled": _never_settled,
+    "in sync unrebuilt": _in_sync_unrebuilt,
     "wrong index rebuilt": _wrong_index_rebuilt,
     "fragments unverified": _fragments_unverified,
+    "handed off unconfirmed": _handed_off_unconfirmed,
 }

@@ -123,6 +123,11 @@ class Node:
                 self._replace(kind)
                 self._serve(kind, PORTS[kind])
 
+    def stop_server(self, kind: str) -> None:
+        """Kills one server, which refuses connections until restart_server() is called."""
+        with self._turn:
+            self._end(self.processes[kind])
+
     def restart_daemons(self) -> None:
         with self._turn:
             if self.is_up:

@@ -24,6 +24,7 @@ from tests.sim.conversation import Conversation, Script, churn, race, script
 from tests.sim.disk import SimFs
 from tests.sim.events import EventScenario
 from tests.sim.faults import Faults
+from tests.sim.fragment_scenarios import SCENARIOS, FragmentScenario
 from tests.sim.fragments import fragment_problems
 from tests.sim.history import History
 from tests.sim.host import HOST, Ended, Stuck, where_everybody_waits
@@ -43,8 +44,10 @@ from tests.support.memory_files import MEMORY, has_attributes
 ROUNDS_AT_LEAST, ROUNDS_AT_MOST = 2, 7
 JUDGED = {"reads": script, "churn": churn, "race": race, "moves": moving.script, "buckets": buckets.script}
 """The mixes that check the responses to clients, and the script that the clients follow in each."""
-MIXES = ("plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", *JUDGED)
-ERASURE_MIXES = ("plain", "accounts", "locks", *JUDGED)
+MIXES = (
+    "plain", "deep", "accounts", "rsync", "policies", "lifecycle", "locks", "events", "lost-write", *JUDGED, *SCENARIOS,
+)  # fmt: skip
+ERASURE_MIXES = ("plain", "accounts", "locks", *JUDGED, *SCENARIOS)
 """The mixes that can run on an erasure-coded policy. The others aim at mechanisms of replication."""
 _PAUSE_S = 61.0
 """Longer than a proxy's error limiting of a failed node, and than the interval between ring reloads."""
@@ -127,6 +130,9 @@ def run_seed(
         elif mix == "lost-write":
             _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
             outcome.problems += lost_write.play(world)
+        elif mix in SCENARIOS:
+            _start_strong(world := world_with(skews_s=(0.0,)), has_moves=False)
+            outcome.problems += SCENARIOS[mix](FragmentScenario(world))
         elif mix == "lifecycle":
             outcome.problems += LifecycleScenario(world_with()).run(seed)
         else:

@@ -83,6 +83,13 @@ FRAGMENTS_CAUGHT_BY = {
     "fragments unverified": ("reads", "rotten"),
 }
 """Mutations of erasure coding, with the mix and the faults."""
+SCENARIO_CAUGHT_BY = {
+    "k is enough": "short-write",
+    "prepared ignored": "lone-commit",
+    "in sync unrebuilt": "lost-fragment",
+    "handed off unconfirmed": "handoff-fragment",
+}
+"""Mutations of erasure coding that random faults do not expose, with the directed scenario that does."""
 CRASHES = ("unexpected: ", "stuck: ", "the run ended with status ")
 """The problems that no check has found. A mutation that only causes one of them shows nothing about the checks."""
 
@@ -327,10 +334,23 @@ def test_mutations_of_erasure_coding_are_noticed(mutation):
     assert_heard(mix, mutation, faults, "--scheme", "2+2")
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(("scheme", "engine"), [("2+2", "packed"), ("4+2", "files")])
+@pytest.mark.parametrize("mix", SCENARIO_CAUGHT_BY.values())
+def test_erasure_coded_objects_survive_the_directed_scenarios(mix, scheme, engine):
+    assert "6 seeds, 0 failed" in passes("--scheme", scheme, "--engine", engine, "--mix", mix, "--seeds", "1..6")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mutation", SCENARIO_CAUGHT_BY)
+def test_the_directed_scenarios_expose_their_mutations(mutation):
+    assert_noticed(mutation, SCENARIO_CAUGHT_BY[mutation], "1..6", "--scheme", "2+2", "--engine", "packed")
+
+
 def test_every_mutation_is_tried():
     assert not CAUGHT_BY.keys() & CAUGHT_BY_MORE.keys()
     caught = CAUGHT_BY | CAUGHT_BY_MORE | PROMISE_CAUGHT_BY | RACE_CAUGHT_BY | MOVES_CAUGHT_BY | LOCKS_CAUGHT_BY
-    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY
+    caught |= PACKED_CAUGHT_BY | FRAGMENTS_CAUGHT_BY | SCENARIO_CAUGHT_BY
     source = "".join((ROOT / "tests/sim" / name).read_text() for name in ("mutations.py", "fragment_mutations.py"))
     known = re.findall(r'^    "(.+)": _\w+,$', source, re.MULTILINE)
     assert sorted(known) == sorted(caught)
