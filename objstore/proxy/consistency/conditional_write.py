@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from functools import partial
 from itertools import chain, repeat
 from typing import NamedTuple
 
@@ -77,6 +78,30 @@ class WriteAttempt(NamedTuple):
     @property
     def is_promised(self) -> bool:
         return self.order is WriteOrder.PROMISED
+
+
+def write_under_promises(
+    admit: Callable[[], WriteAttempt | Response],
+    write: Callable[[WriteAttempt], ReplicatedWrite],
+    end_attempt: Callable[[ReplicatedWrite], bool] = may_be_stored,
+) -> tuple[Timestamp, ReplicatedWrite] | Response:
+    """Repeats a write that is too late for its promises. Returns the timestamp and the result, or a final response.
+
+    admit: Obtains the promises for one attempt.
+    write: Sends that attempt.
+    end_attempt: Is called after each write, and returns whether a server may have stored it.
+    """
+    for _ in range(WRITE_ATTEMPTS):
+        attempt = admit()
+        if isinstance(attempt, Response):
+            return attempt
+        written = write(attempt)
+        is_possibly_stored = end_attempt(written)
+        if not attempt.is_promised or written.status not in TOO_LATE:
+            return attempt.stamp, written
+        if is_possibly_stored:
+            break  # The write is in doubt, and another read could fail the condition because of this very write.
+    return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
 
 class ConditionalWrite:
@@ -193,13 +218,4 @@ class ConditionalWrite:
         self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]
     ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() under promises. Returns the timestamp and the result, or an error response."""
-        for _ in range(WRITE_ATTEMPTS):
-            attempt = self.admit(fixed)
-            if isinstance(attempt, Response):
-                return attempt
-            written = write(attempt)
-            if not attempt.is_promised or written.status not in TOO_LATE:
-                return attempt.stamp, written
-            if may_be_stored(written):
-                break  # The write is in doubt, and another read could fail the condition because of this very write.
-        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return write_under_promises(partial(self.admit, fixed), write)

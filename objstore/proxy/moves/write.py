@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from functools import partial
 from itertools import chain, repeat
 
 from objstore.consistency.object_forms import follow_up_above_copies, original_timestamp
@@ -30,11 +31,11 @@ from objstore.http.wsgi.response import Response, page
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.consistency.conditional_write import (
     CONTENTION_TIMEOUT_S,
-    TOO_LATE,
     WRITE_ATTEMPTS,
     WriteAttempt,
     is_conditional,
     may_be_stored,
+    write_under_promises,
 )
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
@@ -150,20 +151,7 @@ class SpanningWrite:
         self, fixed: Timestamp | None, write: Callable[[WriteAttempt], ReplicatedWrite]
     ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() under promises. Returns the timestamp and the result, or a final response."""
-        for _ in range(WRITE_ATTEMPTS):
-            attempt = self.admit(fixed)
-            if isinstance(attempt, Response):
-                return attempt
-            written = write(attempt)
-            is_open = may_be_stored(written) or any(
-                is_done(self._request.method, each.status) for each in written.replies
-            )
-            self.release(is_written=is_open)
-            if not attempt.is_promised or written.status not in TOO_LATE:
-                return attempt.stamp, written
-            if is_open:
-                break
-        return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return write_under_promises(partial(self.admit, fixed), write, self._end_attempt)
 
     def release(self, *, is_written: bool = True) -> None:
         """Releases the promises. That of the write's own policy stays if a server may have the write."""
@@ -171,6 +159,13 @@ class SpanningWrite:
         for form, promises, stamp in promised:
             if not is_written or form.policy_index != self._policy_index:
                 promises.withdraw(stamp, promises.given)
+
+    def _end_attempt(self, written: ReplicatedWrite) -> bool:
+        """Releases the promises, and returns whether a server may have stored the write."""
+        method = self._request.method
+        is_written = may_be_stored(written) or any(is_done(method, each.status) for each in written.replies)
+        self.release(is_written=is_written)
+        return is_written
 
     def _reader(self) -> SpanningReader:
         policies = dict.fromkeys([*self._move.policies, self._policy_index])
