@@ -187,7 +187,7 @@ class ConditionalWrite:
             stamp = fixed or jittered_timestamp_after(
                 max(self._seen.touched, self._promises.unsettled), self._services.clock.now()
             )
-            outcome = self._promises.acquire(stamp, self._seen)
+            outcome = self._promises.acquire(stamp, self._seen, has_body=self._request.method == "PUT")
             if outcome is PromiseOutcome.GIVEN:
                 if self._rules_out_others(stamp):
                     return WriteAttempt(stamp, WriteOrder.PROMISED)

@@ -1,4 +1,4 @@
-"""The promise phase of a conditional write: a majority of primaries promises, or none (wire/consistency/promise.py)."""
+"""The promise phase of a conditional write: a quorum of primaries promises, or none (wire/consistency/promise.py)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from enum import Enum
 from objstore.consistency.fragment_quorum import FragmentQuorum
 from objstore.consistency.in_sync_replicas import InSyncReplicas
 from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.consistency.quorum import fragment_write_quorum
 from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import ZERO, Timestamp
 from objstore.http.client.api import PeerTimedOut, ResponseHead
@@ -31,10 +32,10 @@ PROMISE_TIMEOUT_S = 2.0
 
 
 class PromiseOutcome(Enum):
-    GIVEN = "a majority has promised"
+    GIVEN = "a quorum has promised"
     REFUSED = "the object has changed, or another write holds the promise"
     UNKNOWN = "a server does not support promises"
-    NO_QUORUM = "no majority has responded"
+    NO_QUORUM = "no quorum has responded"
 
 
 class PromiseRound:
@@ -51,14 +52,16 @@ class PromiseRound:
         self.unsettled = ZERO
         """The timestamp of the latest in-doubt write that the promising servers had promised earlier."""
 
-    def acquire(self, stamp: Timestamp, seen: ReplicaTimes) -> PromiseOutcome:
+    def acquire(self, stamp: Timestamp, seen: ReplicaTimes, *, has_body: bool = False) -> PromiseOutcome:
         """Requests promises for a write with this timestamp, provided that the object is still as `seen`.
 
-        Promises that do not add up to a majority are released.
+        Promises that do not add up to a quorum are released. The quorum is a majority, unless the write stores a body
+        (has_body) as fragments. It then needs its write quorum, because only servers that have promised accept it.
         """
         members = self._place.members
         slots = replica_slots_of(members)
-        needed = slots.majority
+        is_coded = self._place.policy_type == ERASURE_CODING
+        needed = fragment_write_quorum(self._place.erasure) if is_coded and has_body else slots.majority
         pending = self._start(members, promise_headers(stamp, seen))
         deadline_s = green.monotonic() + PROMISE_TIMEOUT_S
         statuses: list[int] = []
@@ -89,7 +92,7 @@ class PromiseRound:
             exchange.discard()
         # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
         is_given = len(in_sync.slots) >= needed or len(self.given) == len(members)
-        if self._place.policy_type == ERASURE_CODING and self._is_contested(stamp, heads, in_sync.indexes):
+        if is_coded and self._is_contested(stamp, heads, in_sync.indexes):
             is_given, statuses = False, [*statuses, HTTPStatus.CONFLICT]
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return PromiseOutcome.GIVEN

@@ -240,7 +240,8 @@ class SpanningWrite:
             promises = PromiseRound(
                 self._services, form.place, self._headers_for(form), use_replication=self._replicated
             )
-            outcome = promises.acquire(stamp, form.times)
+            has_body = self._request.method == "PUT" and form.policy_index == self._policy_index
+            outcome = promises.acquire(stamp, form.times, has_body=has_body)
             self._unsettled = max(self._unsettled, promises.unsettled)
             if outcome is not PromiseOutcome.GIVEN:
                 return outcome

@@ -8,6 +8,8 @@ import pytest
 
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.layout import fragment_size
+from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
+from objstore.wire.consistency.times import NOTHING
 from tests.support.storage_nodes import StorageNodes
 
 SEGMENT = 20_000
@@ -65,6 +67,15 @@ class Site:
 
         with self.refusing(is_refused):
             assert self.new_proxy().put(self.path, headers, body=body).status == 503
+
+    def promise_to_rival(self, *indexes):
+        """Has these servers promise the unused name to another write. Returns a function that releases the promises."""
+        services, members = self.proxy.app._services, self._place.primaries
+        rival = PromiseRound(services, self._place, [("Host", "localhost")], use_replication=False)
+        stamp = services.clock.now()
+        assert rival.acquire(stamp, NOTHING) is PromiseOutcome.GIVEN
+        rival.withdraw(stamp, [node for node in members if node.index not in indexes])
+        return lambda: rival.withdraw(stamp, [members[index] for index in indexes])
 
     def files(self, index):
         node = self.holders[index]

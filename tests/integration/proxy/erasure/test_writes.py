@@ -156,6 +156,33 @@ def test_one_of_several_creators_wins(site, size, away):
     assert site.get().body == bodies[statuses.index(201)]
 
 
+@pytest.mark.long_except(str(SMALL))
+@BOTH_SIZES
+def test_a_conditional_put_waits_until_it_has_the_promises_of_a_write_quorum(tmp_path, size):
+    with running(tmp_path, 4, 2) as nodes:
+        site, requests = Site(nodes), []
+        release = site.promise_to_rival(4, 5)  # The other four are a majority, but a PUT needs five.
+
+        def release_after_first_round(index, environ):
+            if index == 0 and environ["REQUEST_METHOD"] == "PROMISE":
+                requests.append(environ)
+                if len(requests) == 2:
+                    release()
+
+        with site.refusing(release_after_first_round):
+            assert site.put(body_of(size), {"if-none-match": "*"}).status == 201
+        assert site.get().body == body_of(size)
+
+
+def test_a_conditional_delete_needs_only_a_majority(tmp_path):
+    with running(tmp_path, 4, 2) as nodes:
+        site = Site(nodes)
+        site.put(OLD)
+        with site.away(4, 5):
+            assert site.put(NEW, {"if-match": "*"}).status == 503
+            assert site.proxy.delete(site.path, {"if-match": "*"}).status == 204
+
+
 @pytest.mark.parametrize("away", [None, 1])
 def test_competing_writers_and_readers_all_succeed(site, away):
     bodies = [body_of(size, seed) for seed, size in enumerate([SMALL, SMALL, SMALL, LARGE, SMALL])]
