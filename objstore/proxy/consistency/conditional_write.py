@@ -16,10 +16,9 @@ carries the client's `If-None-Match: *`, which each server evaluates against its
 
 from __future__ import annotations
 
-import random
 from collections.abc import Callable
 from functools import partial
-from itertools import chain, repeat
+from itertools import count
 from typing import NamedTuple
 
 from objstore.core.http.conditional import WRITE_CONDITIONS
@@ -31,6 +30,7 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.backoff import backoff_s
 from objstore.proxy.consistency.in_doubt_writes import InDoubtResolver
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
@@ -48,7 +48,6 @@ CONTENTION_TIMEOUT_S = 20.0
 """How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
 WRITE_ATTEMPTS = 5
 """How often a write is attempted if it arrives too late for its promises each time."""
-_PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
@@ -175,7 +174,7 @@ class ConditionalWrite:
     def admit(self, fixed: Timestamp | None) -> WriteAttempt | Response:
         """Obtains the promises and returns the attempt, or an error response. fixed is a timestamp already chosen."""
         give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
-        for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
+        for retry_count in count():
             # The last read can be reused, because servers promise nothing if the object has changed since. After a long
             # upload, however, the object may have expired.
             refusal = None if self._has_read and fixed is None else self.evaluate()
@@ -187,7 +186,9 @@ class ConditionalWrite:
             stamp = fixed or jittered_timestamp_after(
                 max(self._seen.touched, self._promises.unsettled), self._services.clock.now()
             )
+            started_s = green.monotonic()
             outcome = self._promises.acquire(stamp, self._seen, has_body=self._request.method == "PUT")
+            round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN:
                 if self._rules_out_others(stamp):
                     return WriteAttempt(stamp, WriteOrder.PROMISED)
@@ -199,7 +200,7 @@ class ConditionalWrite:
                 return WriteAttempt(stamp, may_only_create=self._request.header("if-none-match") == "*")
             if outcome is PromiseOutcome.NO_QUORUM or green.monotonic() > give_up_s:
                 break
-            green.sleep(random.uniform(0, pause_s))
+            green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def _needs_no_promise(self, stamp: Timestamp) -> bool:

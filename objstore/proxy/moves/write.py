@@ -13,10 +13,9 @@ The promise of the other policy is released afterwards. See doc/decisions/0044-b
 
 from __future__ import annotations
 
-import random
 from collections.abc import Callable
 from functools import partial
-from itertools import chain, repeat
+from itertools import count
 
 from objstore.consistency.object_forms import follow_up_above_copies, original_timestamp
 from objstore.consistency.write_quorum import is_done
@@ -29,6 +28,7 @@ from objstore.http.wsgi.environ import CONDITION
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.consistency.backoff import backoff_s
 from objstore.proxy.consistency.conditional_write import (
     CONTENTION_TIMEOUT_S,
     WRITE_ATTEMPTS,
@@ -54,7 +54,6 @@ from objstore.wire.object_read import CHANGED, not_found_headers
 
 OTHER_FORMS = "objstore.other_forms"
 """The environ key of the PolicyForms that the request's write has found in other policies than its own."""
-_PAUSES_S = (0.02, 0.04, 0.08, 0.16, 0.32)
 
 
 class Rerouted(Exception):
@@ -123,14 +122,16 @@ class SpanningWrite:
         fixed: The timestamp that an internal client has supplied.
         """
         give_up_s = green.monotonic() + CONTENTION_TIMEOUT_S
-        for pause_s in chain(_PAUSES_S, repeat(_PAUSES_S[-1])):
+        for retry_count in count():
             refusal = self._reopen() or self.evaluate()
             if refusal is not None:
                 return refusal
             if fixed is not None and original_timestamp(fixed) <= self.last_change:
                 return self._outdated(fixed)
             stamp = self._timestamp(fixed)
+            started_s = green.monotonic()
             outcome = self._promise(stamp)
+            round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN and self._is_record_current():
                 # An in-doubt write could appear below a POST, or above a write with an earlier timestamp.
                 if not self._unsettled.is_set() or (stamp > self._unsettled and self._request.method != "POST"):
@@ -144,7 +145,7 @@ class SpanningWrite:
             is_hopeless = outcome in (PromiseOutcome.NO_QUORUM, PromiseOutcome.UNKNOWN) or self._has_lost_container
             if is_hopeless or green.monotonic() > give_up_s:
                 break
-            green.sleep(random.uniform(0, pause_s))
+            green.sleep(backoff_s(retry_count, round_s))
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
 
     def execute(
