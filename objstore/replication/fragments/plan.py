@@ -104,22 +104,22 @@ def is_accountable(state: ObjectState, own: ReplicaLocation, partition: int) -> 
 
 def repairs(scheme: ErasureScheme, state: ObjectState, own: ReplicaLocation, partition: int) -> list[Repair]:
     """Returns what this member can bring to the members that lack it. It may be one of those itself."""
-    mine, newest = state.of(own), state.newest
-    if not newest.is_set() or mine.versions.times.data != newest:
+    local, newest = state.of(own), state.newest
+    if not newest.is_set() or local.versions.times.data != newest:
         return []
     is_own_share = is_accountable(state, own, partition)
-    if mine.versions.committed is None:
+    if local.versions.committed is None:
         behind = [each for each in state.members if state.of(each).versions.deleted != newest]
         return [Repair(each, None, is_own_share, False) for each in behind]
     if state.is_deleted:
         return []  # A tombstone supersedes a version with the same timestamp.
-    indexes, found = mine.versions.indexes(newest), []
+    indexes, found = local.versions.indexes(newest), []
     may_rebuild = len(state.indexes(newest)) + len(state.members) - len(state.held) >= fragment_read_quorum(scheme)
     for member in state.members:
-        index, theirs = index_of(member), state.of(member)
+        index, remote = index_of(member), state.of(member)
         fragment = Fragment(newest, index if index in indexes else indexes[0])
         if state.has_own(member, newest):
-            if theirs.versions.committed != newest or _lacks_post(theirs, mine):
+            if remote.versions.committed != newest or _lacks_post(remote, local):
                 found.append(Repair(member, fragment, is_own_share, False))
         elif index in indexes:
             found.append(Repair(member, fragment, True, True))
@@ -163,16 +163,16 @@ def is_caught_up(
 
     in_sync: The positions of the other members that are in sync.
     """
-    mine, newest = state.of(own), state.newest
+    local, newest = state.of(own), state.newest
     lacking = [each for each in state.unsettled() if not state.has_own(own, each)]
     if lacking and any(map(quorum_of(scheme, slots, state, in_sync).may_be_committed, lacking)):
         return False
     if not newest.is_set() or state.is_deleted:
-        return mine.versions.times.data == newest
+        return local.versions.times.data == newest
     if not state.has_own(own, newest):
         is_complete = len(state.held) == slots.member_count
         return is_complete and tolerance(scheme, state) < 0 and index_of(own) not in state.indexes(newest)
-    return mine.versions.committed == newest and not any(_lacks_post(mine, each) for each in state.held.values())
+    return local.versions.committed == newest and not any(_lacks_post(local, each) for each in state.held.values())
 
 
 def _lacks_post(one: Holding, other: Holding) -> bool:

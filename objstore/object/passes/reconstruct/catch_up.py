@@ -56,24 +56,30 @@ class CatchUpCheck:
 
     def _check(self, local: LocalFragments, own_id: int, members: Mapping[int, Sequence[ReplicaLocation]]) -> set[int]:
         own = {each: next(node for node in nodes if node.id == own_id) for each, nodes in members.items()}
-        heard = {
-            each: found for each, found in self._ask(own_id, members).items() if self._suffice(members[each], found)
+        responses = {
+            each: found for each, found in self._query(own_id, members).items() if self._suffice(members[each], found)
         }
-        indexes = {each: index_of(own[each]) for each in heard}
-        mine = self.transfers.threads.run(local.device, local.summaries, indexes, self.clock) if heard else {}
-        equal = {each for each in mine if all(other.digest == mine[each].digest for other in heard[each].values())}
+        indexes = {each: index_of(own[each]) for each in responses}
+        local_summaries = (
+            self.transfers.threads.run(local.device, local.summaries, indexes, self.clock) if responses else {}
+        )
+        equal = {
+            each
+            for each in local_summaries
+            if all(other.digest == local_summaries[each].digest for other in responses[each].values())
+        }
         # Equal digests may hide fragments with the wrong index, so they spare only an empty partition the survey.
         equal = self.transfers.threads.run(local.device, _empty, local, equal)
         surveyed = {
             each: members[each]
-            for each in heard
-            if each not in equal and self._has_everything(local, each, own[each], members[each], heard[each])
+            for each in responses
+            if each not in equal and self._has_everything(local, each, own[each], members[each], responses[each])
         }
         # A member may have lost its data during the survey.
-        again = self._ask(own_id, surveyed)
-        return equal | {each for each in again if _in_sync(again[each]) >= _in_sync(heard[each])}
+        again = self._query(own_id, surveyed)
+        return equal | {each for each in again if _in_sync(again[each]) >= _in_sync(responses[each])}
 
-    def _ask(self, own_id: int, members: Mapping[int, Sequence[ReplicaLocation]]) -> dict[int, Summaries]:
+    def _query(self, own_id: int, members: Mapping[int, Sequence[ReplicaLocation]]) -> dict[int, Summaries]:
         responses = self.transfers.summaries(self.policy_index, own_id, members)
         found: dict[int, dict[int, FragmentSummary]] = {each: {} for each in members}
         for number, response in responses.items():
@@ -86,11 +92,12 @@ class CatchUpCheck:
                     found[partition][number] = summary
         return dict(found)
 
-    def _suffice(self, members: Sequence[ReplicaLocation], heard: Summaries) -> bool:
-        if len(heard) == len(members) - 1:
+    def _suffice(self, members: Sequence[ReplicaLocation], responses: Summaries) -> bool:
+        if len(responses) == len(members) - 1:
             return True
         is_moving = any(each.shares is not None for each in members)
-        return not is_moving and len(_in_sync(heard)) >= fragment_read_quorum(self.transfers.schemes[self.policy_index])
+        needed = fragment_read_quorum(self.transfers.schemes[self.policy_index])
+        return not is_moving and len(_in_sync(responses)) >= needed
 
     def _has_everything(
         self,
@@ -98,12 +105,12 @@ class CatchUpCheck:
         partition: int,
         own: ReplicaLocation,
         members: Sequence[ReplicaLocation],
-        heard: Summaries,
+        responses: Summaries,
     ) -> bool:
         scheme, slots = self.transfers.schemes[self.policy_index], replica_slots_of(members)
-        in_sync = {each.index or 0 for each in members if each.id in _in_sync(heard)}
+        in_sync = {each.index or 0 for each in members if each.id in _in_sync(responses)}
         survey = self.transfers.survey(
-            local, partition, own, [each for each in members if each.id in heard or each is own]
+            local, partition, own, [each for each in members if each.id in responses or each is own]
         )
         survey.compare()
 
@@ -126,5 +133,5 @@ def _empty(local: LocalFragments, partitions: set[int]) -> set[int]:
     return {each for each in partitions if not local.partition(each).suffixes()}
 
 
-def _in_sync(heard: Summaries) -> set[int]:
-    return {number for number, summary in heard.items() if summary.is_in_sync}
+def _in_sync(responses: Summaries) -> set[int]:
+    return {number for number, summary in responses.items() if summary.is_in_sync}

@@ -228,20 +228,20 @@ class ObjectReconstructor:
             return
         transfers, local = self.transfers, partitions[0].local
         indexes = {each.number: index_of(each.own) for each in partitions}
-        mine = transfers.threads.run(job.device, local.summaries, indexes, self.clock)
-        members = {each.number: each.members for each in partitions if each.number in mine}
+        local_summaries = transfers.threads.run(job.device, local.summaries, indexes, self.clock)
+        members = {each.number: each.members for each in partitions if each.number in local_summaries}
         responses = transfers.summaries(job.policy_index, partitions[0].own.id, members)
         silent = {number: each for number, each in responses.items() if isinstance(each, NodeFailure)}
         for failure in silent.values():
             self._fail(counts, job, failure.reason)
         for partition in partitions:
-            number, own = partition.number, mine.get(partition.number)
+            number, own = partition.number, local_summaries.get(partition.number)
             responding = [each for each in partition.members if each.id not in silent]
             tokens = [
-                (node, theirs.token)
+                (node, remote.token)
                 for node in responding
-                if isinstance(response := responses.get(node.id), Mapping) and (theirs := response.get(number))
-                if own is not None and theirs.digest == own.digest
+                if isinstance(response := responses.get(node.id), Mapping) and (remote := response.get(number))
+                if own is not None and remote.digest == own.digest
             ]
             is_equal = own is not None and len(tokens) == len(responding) - 1
             found = self._inspect(partition, may_skip=True) if is_equal else None
