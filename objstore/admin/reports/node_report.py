@@ -15,9 +15,9 @@ from objstore.admin.rings import RingAdmin
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.health.diagnosis import STEPS as STEPS  # This name is public here too.
 from objstore.cluster.health.diagnosis import step_for
-from objstore.cluster.health.rules import DriveSnapshot, HealthProblem
+from objstore.cluster.health.rules import DriveSnapshot, HealthProblem, ProcessSnapshot
 from objstore.cluster.local.servers import recon_directories
-from objstore.cluster.status.report import Status, cluster_status
+from objstore.cluster.status.report import Status, affects_node_state, cluster_status
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
 from objstore.daemon import recon
@@ -84,7 +84,7 @@ def report(directory: str, status: Status, leaving: Mapping[Drive, int], errors:
     """
     states: dict[str, list[str]] = {}
     for row in status.supervisor["processes"]:
-        if row["node"] != "-":
+        if affects_node_state(ProcessSnapshot(row["role"], row["node"], row["state"])):
             states.setdefault(row["node"], []).append(row["state"])
     return {
         "reasons": [reason_to_json(reason, directory) for reason in status.reasons],

@@ -16,6 +16,7 @@ from objstore.cluster.health.rules import (
     ClusterHealth,
     ClusterSnapshot,
     HealthProblem,
+    ProcessSnapshot,
     event_problem,
     health_problems,
     overall_health,
@@ -70,7 +71,7 @@ class Status:
         facts = self.facts
         usable = [disk for disk in facts.disks if not disk.problem]
         systems = {disk.file_system or (disk.node, disk.device): disk for disk in usable}.values()
-        servers = [process for process in facts.processes if process.node != "-"]
+        servers = [process for process in facts.processes if affects_node_state(process)]
         nodes = {process.node for process in servers}
         down = {process.node for process in servers if process.state not in ("ready", "draining")}
         stopped = nodes - {process.node for process in servers if process.state == "ready"}
@@ -98,6 +99,15 @@ class Status:
             "event_targets": [{**queue._asdict(), "node": node} for node, queue in self.events],
             "bucket_moves": [move._asdict() for move in self.moves],
         }
+
+
+def affects_node_state(process: ProcessSnapshot) -> bool:
+    """Returns whether a process counts when deciding if its storage node is running.
+
+    Daemons that are starting do not. The nodes of a directory can share one daemon process, which is replaced whenever
+    any of them is stopped or started.
+    """
+    return process.node != "-" and (process.role, process.state) != ("daemons", "starting")
 
 
 def cluster_status(directory: ClusterDirectory, supervisor: control.Message) -> Status:

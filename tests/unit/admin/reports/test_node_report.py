@@ -2,9 +2,11 @@
 
 from pathlib import Path
 
+import pytest
+
 from objstore.admin.reports.node_report import STEPS, report
 from objstore.cluster.health import rules
-from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, DriveSnapshot, HealthProblem
+from objstore.cluster.health.rules import ClusterHealth, ClusterSnapshot, DriveSnapshot, HealthProblem, ProcessSnapshot
 from objstore.cluster.status import policies
 from objstore.cluster.status.report import Status
 
@@ -26,6 +28,21 @@ def test_nodes_have_their_drives_and_daemons_and_reasons_the_step_that_helps():
     assert [(node["drives"][0]["leaving"], node["drives"][0]["errors"]) for node in found["nodes"]] == [(0, 2), (3, 0)]
     assert [[daemon["name"] for daemon in node["daemons"]] for node in found["nodes"]] == [["object-updater"], []]
     assert found["lost"] == [{"ip": "127.0.0.1", "port": 6200, "drive": "d2"}]
+
+
+@pytest.mark.parametrize(
+    ("server", "daemons", "is_running"),
+    [("ready", "starting", True), ("ready", "waiting", False), ("starting", "ready", False)],
+    ids=["daemons restart", "daemons have died", "server starts"],
+)
+def test_a_node_keeps_running_while_the_stop_of_another_restarts_its_daemons(server, daemons, is_running):
+    rows = [("object-server", "n1", server), ("daemons", "n1", "draining"), ("daemons", "n1", daemons)]
+    rows += [("object-server", "n2", "held"), ("daemons", "n2", "held")]
+    processes = [{"role": role, "node": node, "state": state} for role, node, state in rows]
+    status = Status({"processes": processes}, [], ClusterSnapshot(tuple(ProcessSnapshot(*row) for row in rows)), [])
+    assert (status.totals["nodes_running"], status.totals["nodes"]) == (is_running, 2)
+    states = [node["state"] for node in report("/c", status, {}, {})["nodes"]]
+    assert states == ["ready" if is_running else "partly ready", "held"]
 
 
 def test_there_is_a_step_for_every_reason():
