@@ -92,7 +92,7 @@ class PromiseRound:
             exchange.discard()
         # A stale replica may have forgotten an earlier promise, so it counts only if every member has promised.
         is_given = len(in_sync.slots) >= needed or len(self.given) == len(members)
-        if is_coded and self._is_contested(stamp, heads, in_sync.indexes):
+        if is_coded and self._is_contested(stamp, seen, heads, in_sync.indexes):
             is_given, statuses = False, [*statuses, HTTPStatus.CONFLICT]
         if is_given and HTTPStatus.METHOD_NOT_ALLOWED not in statuses:
             return PromiseOutcome.GIVEN
@@ -101,10 +101,13 @@ class PromiseRound:
             return PromiseOutcome.UNKNOWN
         return PromiseOutcome.REFUSED if HTTPStatus.CONFLICT in statuses else PromiseOutcome.NO_QUORUM
 
-    def _is_contested(self, stamp: Timestamp, heads: dict[int, ResponseHead], promised: Set[int]) -> bool:
+    def _is_contested(
+        self, stamp: Timestamp, seen: ReplicaTimes, heads: dict[int, ResponseHead], promised: Set[int]
+    ) -> bool:
         """Returns whether a prepared fragment stands in the way. A promise does not stop its commit.
 
-        The writer's next thorough read rolls such a version forward, and its next timestamp is later.
+        The writer's next thorough read rolls such a version forward, and its next timestamp is later. A server lists
+        its versions after it has promised, so it may already list the fragment as committed.
         """
         quorum = FragmentQuorum(self._place.erasure, replica_slots_of(self._place.members))
         for member, head in heads.items():
@@ -115,7 +118,7 @@ class PromiseRound:
             self.unsettled = max([self.unsettled, *(at for at in versions.prepared if at >= stamp)])
             if is_success(head.status):
                 quorum.record(member, versions, promised)
-        return quorum.has_revivable_write
+        return quorum.has_revivable_write or quorum.newest.data > seen.data
 
     def withdraw(self, stamp: Timestamp, nodes: Sequence[ReplicaLocation]) -> None:
         """Releases the promises for a write that will not be sent. A server that misses this lets its promise

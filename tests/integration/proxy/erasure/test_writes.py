@@ -6,6 +6,8 @@ from itertools import combinations
 import pytest
 
 from objstore.core.timestamp import Timestamp
+from objstore.http.wsgi.environ import CONDITION
+from objstore.object.context import ObjectContext
 from objstore.proxy.write import fragment_upload
 from objstore.runtime import green
 from tests.integration.proxy.erasure.conftest import LARGE, SEGMENT, SMALL, Site, body_of, running
@@ -172,6 +174,26 @@ def test_a_conditional_put_waits_until_it_has_the_promises_of_a_write_quorum(tmp
         with site.refusing(release_after_first_round):
             assert site.put(body_of(size), {"if-none-match": "*"}).status == 201
         assert site.get().body == body_of(size)
+
+
+def test_a_conditional_put_notices_a_commit_that_directly_follows_its_promises(site, monkeypatch):
+    promised, describe = [], ObjectContext.fragment_state
+
+    def prepare_rival():
+        site.interrupted_put(NEW, prepared=(0, 2, 3))
+        monkeypatch.setattr(ObjectContext, "fragment_state", describe_after_commit)
+
+    def describe_after_commit(context, address):
+        promised.append(address)
+        eventually(lambda: len(promised) == 3, "all servers have promised")
+        monkeypatch.undo()
+        site.new_proxy().head(site.path)  # The read commits the rival's version.
+        eventually(lambda: all("#d" in site.files(index)[0].name for index in (0, 2, 3)), "all have committed")
+        return describe(context, address)
+
+    with site.away(1):
+        assert site.put(OLD, {"if-none-match": "*"}, environ={CONDITION: prepare_rival}).status == 412
+        assert site.put(OLD, {"if-none-match": "*"}).status == 412  # No promise is left in doubt.
 
 
 def test_a_conditional_delete_needs_only_a_majority(tmp_path):
