@@ -20,7 +20,7 @@ from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
-from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, may_be_stored
+from objstore.proxy.consistency.conditional_write import TOO_LATE, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
 from objstore.proxy.handlers.object_change import NO_BODY, ObjectChange, ObjectChanges, WriteComparison
 from objstore.proxy.moves.write import SpanningWrite
@@ -122,7 +122,11 @@ class ObjectPuts:
             return refused
         change, upload = self._opened(change, length, is_strong=conditional is not None)
         if not upload.is_open:
-            return _refusal(upload.write, change.stamp)
+            refused = _refusal(upload.write, change.stamp)
+            if refused.status == HTTPStatus.ACCEPTED and conditional is not None and is_conditional(change.request):
+                # It cannot count as stored and overwritten, because the later write may have had the same condition.
+                return conditional.evaluate() or failure(HTTPStatus.CONFLICT)
+            return refused
         try:
             return self._relayed(change, length, upload, conditional)
         finally:

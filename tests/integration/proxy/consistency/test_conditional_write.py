@@ -224,3 +224,19 @@ def test_servers_that_know_no_promises_judge_by_themselves(tmp_path):
             assert write(proxy, f"{container}/{how}", how, if_none_match="*") == 201
             assert write(proxy, f"{container}/{how}", how, if_none_match="*") == 412
             assert write(proxy, f"{container}/{how}", how, if_match="*") == 201
+
+
+def test_a_large_upload_that_meets_a_competitor_on_one_server_is_not_acknowledged(tmp_path):
+    with StorageNodes(tmp_path, nodes=3, consistency="strong") as nodes:
+        proxy, server = nodes.proxy(), nodes.server(0, "object")
+        path, app = f"{proxy.new_container()}/o", server.app
+
+        def with_later_write(environ, start_response):
+            if environ["REQUEST_METHOD"] != "PUT":
+                return app(environ, start_response)
+            later = {"x-backend-timestamp": proxy.app._services.clock.now().internal}
+            return page(409, headers=later)(environ, start_response)
+
+        server.app = with_later_write
+        assert write(proxy, path, "large", if_none_match="*") == 409
+        assert proxy.get(path).status == 404
