@@ -37,6 +37,7 @@ from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.slots import NO_RECORDS, Records, WriteSlots
 from objstore.proxy.write.states import (
     DECIDED,
+    REFUSALS,
     SERVED,
     USES_HANDOFFS,
     WITH_NODE,
@@ -285,7 +286,7 @@ class ReplicatedWrite:
             if now_s < handoff_at_s:
                 continue
             # The unresponsive replicas have had their time, but the write may continue on handoffs.
-            is_undecided = self.quorum.is_split or self.quorum.needs_all
+            is_undecided = (self.quorum.is_split and not self._has_competitor()) or self.quorum.needs_all
             is_hopeless = now_s >= give_up_s or (is_undecided and replicas.are_frozen())
             has_new_handoff = found in USES_HANDOFFS and replicas.stand_in(
                 with_doubtful=found is not WriteProgress.DONE
@@ -295,6 +296,13 @@ class ReplicatedWrite:
             if found is WriteProgress.DONE:
                 give_up_s = now_s + post_quorum_s
             handoff_at_s = min(give_up_s, now_s + post_quorum_s)
+
+    def _has_competitor(self) -> bool:
+        """Returns whether a strong write has met another one.
+
+        It can then be neither acknowledged nor retried without its outstanding responses, so they get the full timeout.
+        """
+        return self.quorum.is_strong and any(reply.status in REFUSALS for reply in self.replies)
 
     def _try_handoffs(self) -> bool:
         """Tries handoffs for an object that primaries lack, once per write. Returns False if no request was sent."""

@@ -89,7 +89,7 @@ class WriteProgress(Enum):
 DECIDED = (WriteProgress.DONE, WriteProgress.REFUSED)
 USES_HANDOFFS = (WriteProgress.OPEN, WriteProgress.DONE)
 """The stages in which unresponsive servers get a handoff."""
-_REFUSALS = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
+REFUSALS = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
 def progress_of(quorum: WriteQuorum, awaited: Iterable[int]) -> WriteProgress:
@@ -110,6 +110,6 @@ def progress_before_body(needed: int, ready: int, statuses: Collection[int]) -> 
     needed: The number of servers that must be ready for the body.
     statuses: The final statuses of the servers that responded without it.
     """
-    if not _REFUSALS.isdisjoint(statuses):
+    if not REFUSALS.isdisjoint(statuses):
         return WriteProgress.OVER
     return WriteProgress.DONE if ready >= needed else WriteProgress.OPEN

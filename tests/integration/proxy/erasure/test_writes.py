@@ -304,3 +304,17 @@ def test_small_writes_of_a_packed_policy_need_no_request(tmp_path):
         assert [seen for seen in nodes.seen if seen[0] == "object"] == []
         assert (site.proxy.get(site.path).body, site.listing()) == (NEW, row_of(NEW))
         assert site.get(without=(0, 1)).body == NEW
+
+
+def test_a_conditional_put_waits_for_a_slow_server_that_decides_it(site):
+    proxy, probes = site.new_proxy(lend_timeout="0.01", post_quorum_timeout="0.05"), []
+    faults, release = proxy.app._services.faults, site.promise_to_rival(3)
+    faults.is_silent, faults.silent = lambda node: bool(probes), probes.append
+
+    def delay(index, environ):
+        if index == 0 and environ["REQUEST_METHOD"] == "PUT":
+            eventually(lambda: len(probes) > 5, "the proxy has waited for several timeouts")
+
+    with site.refusing(delay):
+        assert proxy.put(site.path, {"if-none-match": "*"}, body=NEW).status == 201
+    release()
