@@ -339,7 +339,8 @@ class ReplicatedWrite:
         self.replies.append(reply)
         if reply.slot < self.replicas.count:
             self._count(node, reply)
-            if is_success(reply.status):
+            # A handoff must not displace a slow primary, which would then miss the commit of its fragment.
+            if is_success(reply.status) and (node.index is not None or slot not in self.stored):
                 self.stored[slot] = node
 
     def _count(self, node: ReplicaLocation, reply: WriteReply) -> None:

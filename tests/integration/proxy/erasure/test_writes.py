@@ -9,6 +9,7 @@ from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import CONDITION
 from objstore.object.context import ObjectContext
 from objstore.proxy.write import fragment_upload
+from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.runtime import green
 from tests.integration.proxy.erasure.conftest import LARGE, SEGMENT, SMALL, Site, body_of, running
 from tests.support.storage_nodes import STRONG, eventually
@@ -318,3 +319,24 @@ def test_a_conditional_put_waits_for_a_slow_server_that_decides_it(site):
     with site.refusing(delay):
         assert proxy.put(site.path, {"if-none-match": "*"}, body=NEW).status == 201
     release()
+
+
+def test_a_slow_primary_gets_the_commit_although_its_handoff_responds_after_it(tmp_path, monkeypatch):
+    with running(tmp_path, 2, 2, spare=1) as nodes:
+        site, responded, record = Site(nodes, lend_timeout="0.05"), [], ReplicatedWrite.record
+
+        def recording(write, exchange):
+            responded.append(exchange.node.index)
+            record(write, exchange)
+
+        def respond_in_order(index, environ):
+            """Primaries 0 and 1 are slow, and the handoff of the first responds between them."""
+            turns = {0: lambda: len(nodes.asked("object", "PUT")) == 5, None: lambda: 0 in responded}
+            turns |= {1: lambda: None in responded}
+            if environ["REQUEST_METHOD"] == "PUT" and index in turns:
+                eventually(turns[index], "it is this server's turn")
+
+        monkeypatch.setattr(ReplicatedWrite, "record", recording)
+        with site.refusing(respond_in_order):
+            assert site.put(NEW).status == 201
+        assert all(site.files(index)[0].name.endswith("#d.data") for index in range(4))
