@@ -234,7 +234,8 @@ class ObjectChanges:
         promises = PromiseRound(
             self._services, change.place, self.headers(change), use_replication=change.is_replicated
         )
-        if promises.acquire(stamp, ReplicaTimes(seen, seen, True)) is not PromiseOutcome.GIVEN:
+        has_body = change.request.method == "PUT"
+        if promises.acquire(stamp, ReplicaTimes(seen, seen, True), has_body=has_body) is not PromiseOutcome.GIVEN:
             return None
         written = write(WriteAttempt(stamp, WriteOrder.PROMISED))
         return written if is_success(written.status) or written.status == HTTPStatus.NOT_FOUND else None
