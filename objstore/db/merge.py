@@ -19,24 +19,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from objstore.core.object_row import ObjectRow as ObjectRow
 from objstore.core.timestamp import Timestamp, decode, encode
 
 _PLAIN_LENGTH = 16
 BYTES = "swift_bytes"
 """The content type parameter that holds the true size of a large object."""
-
-
-class ObjectRow(NamedTuple):
-    """A row of a container's `object` table, without its ROWID. Timestamps stay text, so most rows are never
-    decoded."""
-
-    name: str
-    created_at: str
-    size: int
-    content_type: str
-    etag: str
-    deleted: int
-    storage_policy_index: int
 
 
 class ContainerRow(NamedTuple):

@@ -7,6 +7,7 @@ from typing import NamedTuple, Protocol
 
 from objstore.core.bucket_move import BucketMove
 from objstore.core.info import ContainerInfo
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.environ import Environ
 
@@ -20,18 +21,6 @@ class StoredRecord(NamedTuple):
     info: ContainerInfo
     deleted_at: Timestamp
     usage: dict[int, tuple[int, int]]
-
-
-class ListedRow(NamedTuple):
-    """A row of a container's database as its server sends it. `created_at` encodes three timestamps."""
-
-    name: str
-    created_at: str
-    size: int
-    content_type: str
-    etag: str
-    deleted: int
-    storage_policy_index: int
 
 
 class ConversionResult(Enum):
@@ -61,6 +50,6 @@ class MoveService(Protocol):
         """Sends a bucket's hidden containers towards a policy. Returns whether all of them have arrived there."""
 
     def convert(
-        self, environ: Environ, names: tuple[str, str, str], source: int, target: int, row: ListedRow | None
+        self, environ: Environ, names: tuple[str, str, str], source: int, target: int, row: ObjectRow | None
     ) -> ConvertedName:
         """Leaves a name's current state in `target`, and no object in `source`. `row` is the name's row, if known."""

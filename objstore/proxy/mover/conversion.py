@@ -27,10 +27,11 @@ from objstore.consistency.write_quorum import is_done
 from objstore.core.errors import DomainError
 from objstore.core.http.headers import RESPONSE_HEADERS, environ_key
 from objstore.core.names import wsgi_of
+from objstore.core.object_row import ObjectRow
 from objstore.core.timestamp import Timestamp, decode
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.moves import ConversionResult, ConvertedName, ListedRow
+from objstore.http.wsgi.moves import ConversionResult, ConvertedName
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.subrequest import IteratorInput
 from objstore.peers.exchange import BackendRequest
@@ -73,7 +74,7 @@ class ObjectConverter:
         self.changes = ObjectChanges(services)
         self.puts = ObjectPuts(services, deletions, self.changes)
 
-    def convert(self, environ: Environ, names: Names, source: int, target: int, row: ListedRow | None) -> ConvertedName:
+    def convert(self, environ: Environ, names: Names, source: int, target: int, row: ObjectRow | None) -> ConvertedName:
         """Leaves the name's current state in `target`, and no object in `source`. Raises DomainError or PeerError.
 
         row: The name's row, if the caller has listed it.
@@ -89,7 +90,7 @@ class _NameConversion:
         names: Names,
         source: int,
         target: int,
-        row: ListedRow | None,
+        row: ObjectRow | None,
     ) -> None:
         self._converter = converter
         self._services = converter.services
@@ -232,7 +233,7 @@ class _NameConversion:
     def _listing_headers(self, source: PolicyForm) -> dict[str, str]:
         """Returns the headers that give the copy the original's row. Not all of its values are stored in the object."""
 
-        def describes_source(row: ListedRow | None) -> bool:
+        def describes_source(row: ObjectRow | None) -> bool:
             written = original_timestamp(source.times.data)
             return row is not None and not row.deleted and original_timestamp(decode(row.created_at)[0]) == written
 
@@ -242,7 +243,7 @@ class _NameConversion:
         values = {"size": str(row.size), "content-type": wsgi_of(row.content_type), "etag": wsgi_of(row.etag)}
         return {SENT_OVERRIDE + name: value for name, value in values.items()}
 
-    def _listed_row(self) -> ListedRow | None:
+    def _listed_row(self) -> ObjectRow | None:
         """Returns the name's row from a quorum of the container's replicas."""
         account, container, name = self._names
         place, request = self._services.container_place(account, container), Request(self._environ)
@@ -251,7 +252,7 @@ class _NameConversion:
         response = listings.fetch(self._services, request, place, backend)
         if not is_success(response.status) or not isinstance(response.body, bytes):
             raise ConversionFailed(f"the container cannot be listed (status {response.status})")
-        return next((ListedRow(**item) for item in json.loads(response.body) if item["name"] == name), None)
+        return next((ObjectRow(**item) for item in json.loads(response.body) if item["name"] == name), None)
 
 
 def _pieces(found: ObjectReadResult) -> Iterable[bytes]:

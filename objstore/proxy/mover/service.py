@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from objstore.core.bucket_move import BucketMove, MoveInProgress, hidden_containers
+from objstore.core.object_row import ObjectRow
 from objstore.http.client.api import PeerError
 from objstore.http.wsgi.environ import Environ
-from objstore.http.wsgi.moves import ConvertedName, ListedRow, StoredRecord
+from objstore.http.wsgi.moves import ConvertedName, StoredRecord
 from objstore.proxy.mover.conversion import ConversionFailed, ObjectConverter
 from objstore.proxy.moves.forms import Names
 from objstore.proxy.moves.records import MoveRecords
@@ -33,7 +34,7 @@ class ProxyMoves:
                 have_arrived = have_arrived and not info.is_moving
         return have_arrived
 
-    def convert(self, environ: Environ, names: Names, source: int, target: int, row: ListedRow | None) -> ConvertedName:
+    def convert(self, environ: Environ, names: Names, source: int, target: int, row: ObjectRow | None) -> ConvertedName:
         try:
             return self._converter.convert(environ, names, source, target, row)
         except PeerError as error:

@@ -10,11 +10,12 @@ from urllib.parse import urlencode
 
 from objstore.core.bucket_move import BucketMove, MovePhase
 from objstore.core.errors import DomainError
+from objstore.core.object_row import ObjectRow
 from objstore.daemon.pace import Pacer
 from objstore.daemon.pass_ import FAILURES
 from objstore.http.wsgi.environ import INFO, Environ
 from objstore.http.wsgi.internal_client import InternalClient, rows_of
-from objstore.http.wsgi.moves import MOVES, ConversionResult, ListedRow, MoveService
+from objstore.http.wsgi.moves import MOVES, ConversionResult, MoveService
 from objstore.runtime import green
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.wire.shard_range import WANTS_ROWS
@@ -47,7 +48,7 @@ class MoveScan:
         """Converts objects until the scan is finished or the time is up. Raises ListingFailed."""
         environ = self.client.services()
 
-        def visit(row: ListedRow) -> bool:
+        def visit(row: ObjectRow) -> bool:
             if self.move.phase is MovePhase.MOVING and row.storage_policy_index != self.move.source:
                 return True
             if counts[FAILURES] >= FAILURES_AT_MOST or not has_time():
@@ -67,13 +68,13 @@ class MoveScan:
                     return
                 self.marker = row.name
 
-    def _page(self) -> list[ListedRow]:
+    def _page(self) -> list[ObjectRow]:
         path = f"/v1/{self.account}/{self.container}"
         query = urlencode({"marker": self.marker, "limit": PAGE_ROWS}, errors="surrogateescape")
         response = self.client.request("GET", path, query=query, headers=dict([WANTS_ROWS]))
-        return [ListedRow(**item) for item in rows_of(response, path)]
+        return [ObjectRow(**item) for item in rows_of(response, path)]
 
-    def _convert(self, environ: Environ, row: ListedRow, counts: Counter[str]) -> int:
+    def _convert(self, environ: Environ, row: ObjectRow, counts: Counter[str]) -> int:
         """Converts one name, and returns the number of bytes that were copied."""
         moves: MoveService = environ[MOVES]
         names = self.account, self.container, row.name
