@@ -30,6 +30,7 @@ host.install()
 
 from objstore.core.policy import ErasureScheme  # noqa: E402  (objstore may be imported only now)
 from objstore.erasure.library import driver_of  # noqa: E402
+from tests.sim.fragment_scenarios import SCENARIOS  # noqa: E402
 from tests.sim.mutations import MUTATIONS  # noqa: E402
 from tests.sim.run import ERASURE_MIXES, JUDGED, MEMORY, MIXES, has_attributes, run_seed  # noqa: E402
 from tests.sim.stores import STORES  # noqa: E402
@@ -49,6 +50,8 @@ def main(argv: list[str] | None = None) -> int:
     arguments = _parser().parse_args(argv)
     if arguments.scheme and arguments.mix not in ERASURE_MIXES:
         _parser().error(f"--scheme works with the mixes {', '.join(ERASURE_MIXES)}")
+    if arguments.mix in SCENARIOS and not arguments.scheme:
+        _parser().error(f"the mix {arguments.mix} needs --scheme")
     if arguments.scheme:
         driver_of(arguments.scheme)  # Every run then starts with the library in memory.
     seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds

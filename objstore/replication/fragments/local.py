@@ -54,6 +54,13 @@ class LocalFragments:
         stored = self.partition(partition)
         return holdings_of(replica for suffix in suffixes for replica in stored.inventory(suffix))
 
+    def irregular_since(self, partition: int, index: int, since_ns: int) -> Iterator[str]:
+        """Yields the hashes of the changed objects that may be anything but a committed fragment with this index."""
+        packed = self.engine.packed(self.device, self.policy_index)
+        if packed is None:
+            return self.partition(partition).changed_since(since_ns)
+        return packed.irregular_since(str(partition), index, since_ns)
+
     def holdings(self, partition: int, hashes: Sequence[str]) -> dict[str, Holding]:
         return dict(zip(hashes, map(holding_of, self.partition(partition).live_sets(hashes)), strict=True))
 

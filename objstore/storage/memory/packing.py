@@ -58,6 +58,9 @@ class MemoryPacking:
     def scrub(self, partition: str) -> ScrubResult:
         return ScrubResult()  # The engine's overlooked() covers every object.
 
+    def irregular_since(self, partition: str, fragment_index: int, since_ns: int) -> Iterator[str]:
+        return self.partition(partition).changed_since(since_ns)
+
     def extents(self, first: int) -> Iterator[int]:
         """Each partition is an extent."""
         return iter(sorted(int(each) for each in self.partitions() if int(each) >= first))

@@ -17,7 +17,7 @@ from objstore.storage.packed import extents
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.hashes import expired_keys
 from objstore.storage.packed.objects import ObjectParts, file_names
-from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, names_of
+from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, committed_index, names_of
 from objstore.storage.packed.sums import EMPTY
 from objstore.storage.packed.view import LogView
 from objstore.storage.packing import DIGEST_BYTES, records_of, without_indexes
@@ -125,6 +125,17 @@ class BulkAccess:
         rows = self.drive.partition_rows(partition)
         suffixes = {key.hex()[-3:] for key in expired_keys(rows, self.rules())}
         return ScrubResult(tuple(sorted(suffixes)), 1 + len(rows) // _ROWS_PER_LOOK)
+
+    def irregular_since(self, partition: str, fragment_index: int, since_ns: int) -> Iterator[str]:
+        drive = self.drive
+        found = {
+            key.hex()
+            for key, row in drive.partition_rows(partition).items()
+            if is_written_since(row, since_ns) and committed_index(row) != fragment_index
+        }
+        if self._file_suffixes(partition):
+            found.update(drive.files.partition(drive.device, drive.policy_index, partition).changed_since(since_ns))
+        return iter(sorted(found))
 
     def extents(self, first: int) -> Iterator[int]:
         view = self.drive.log.checked_view()

@@ -14,7 +14,7 @@ from objstore.core.timestamp import TICKS_PER_SECOND
 from objstore.storage.address import is_hash
 from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.objects import file_names
-from objstore.storage.packed.rows import ENTRY_BYTES, names_of
+from objstore.storage.packed.rows import ENTRY_BYTES, committed_index, names_of
 from objstore.storage.reclaim import CleaningRules, reclaimable
 from objstore.storage.resolve import resolve, suffix_hash
 
@@ -59,6 +59,7 @@ def expired_keys(rows: Mapping[bytes, bytes], rules: CleaningRules) -> list[byte
         key
         for key, row in rows.items()
         if (len(row) not in _PLAIN_SIZES or (row[ENTRY_BYTES:] < limit and not row.endswith(b".data")))
+        and committed_index(row) is None
         and reclaimable(resolve(names_of(row)), rules)
     ]
 

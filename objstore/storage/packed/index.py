@@ -17,7 +17,6 @@ from __future__ import annotations
 import errno
 import os
 import sqlite3
-import struct
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -226,7 +225,7 @@ class Index:
             changes.add([(key, value) for key, _, _, value in written])
             try:
                 changes.add_rows(self._all("SELECT key, row FROM replaced WHERE rowid > ?", last_replaced), -1)
-            except (IndexError, TypeError, ValueError, struct.error) as error:
+            except (IndexError, TypeError) as error:
                 raise self._failure(error) from None
             self._update_sums(changes, tail.end, power)
             self._insert("INSERT INTO replaced VALUES {}", tail.replaced)

@@ -25,6 +25,11 @@ ENTRY_BYTES = ENTRY.size
 NAME_SIZE_AT = ENTRY_BYTES - 1
 NAME_BYTES_MAX = 255
 _FRAGMENT_INDEX = re.compile(rb"#[0-9]+")
+_COMMITTED = re.compile(
+    rb".{%d}[\x17-\x19]([0-9]{10}\.[0-9]{5})#(0|[1-9][0-9]{0,2})\.data.{%d}\x18\1\.durable" % ((NAME_SIZE_AT,) * 2),
+    re.DOTALL,
+)
+"""Two entries, each of which ends with the size of its name and the name."""
 
 
 class Entry(NamedTuple):
@@ -56,7 +61,16 @@ def names_of(row: bytes) -> tuple[str, ...]:
         return ()
     if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
         return (row[ENTRY_BYTES:].decode(),)
-    return tuple(entries_of(row))
+    return tuple(map(bytes.decode, _encoded_names(row)))
+
+
+def committed_index(row: bytes) -> int | None:
+    """Returns the fragment's index if a row is just one fragment and its commit marker. None is always a safe result.
+
+    Nearly every row of an erasure-coded policy has this form, and needs no parsing of timestamps.
+    """
+    matched = _COMMITTED.fullmatch(row)
+    return None if matched is None else int(matched[2])
 
 
 def restricted(row: bytes, names: Collection[str]) -> bytes:
@@ -70,11 +84,7 @@ def applied(row: bytes, kind: int, entry: bytes) -> bytes:
         names = entry[ENTRY_BYTES:].decode()
         return restricted(row, entries_of(row).keys() - {names[1:]} if names.startswith(ALL_BUT) else names.split())
     both = row + entry
-    if row and len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
-        # The usual case is the commit of a fragment, or the first POST. Both records stay.
-        if len(set(resolve((row[ENTRY_BYTES:].decode(), entry[ENTRY_BYTES:].decode())).names)) == 2:
-            return both
-    return restricted(both, resolve(entries_of(both)).names)
+    return both if _COMMITTED.fullmatch(both) else restricted(both, resolve(entries_of(both)).names)
 
 
 def fingerprint(key: bytes, row: bytes) -> int:
@@ -82,8 +92,18 @@ def fingerprint(key: bytes, row: bytes) -> int:
 
     They do not depend on the indexes of fragments either, so that all members of a partition have the same.
     """
-    is_single = len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]
-    names = row[ENTRY_BYTES:] if is_single else " ".join(sorted(entries_of(row))).encode()
+    if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
+        names = row[ENTRY_BYTES:]
+    else:
+        names = b" ".join(sorted(_encoded_names(row)))
     if b"#" in names:
         names = _FRAGMENT_INDEX.sub(b"#", names)
     return int.from_bytes(md5(key + names, usedforsecurity=False).digest()[:8]) >> 1
+
+
+def _encoded_names(row: bytes) -> list[bytes]:
+    names, end = [], 0
+    while end < len(row):
+        start, end = end + ENTRY_BYTES, end + ENTRY_BYTES + row[end + NAME_SIZE_AT]
+        names.append(row[start:end])
+    return names

@@ -34,7 +34,7 @@ class LogTail:
     """The changes between two positions of a log.
 
     rows: The current row of each changed object, by key. It takes precedence over the index.
-    replaced: The key, the old row and the new row of each change whose old row is not in the index.
+    replaced: The key, the old row and the new row of each change that kills a record of a row in `rows`.
     first_ticks: The time of writing of the first record.
     dead_bytes: By volume number, the size of the records that were never live or are already erased.
     """
@@ -104,7 +104,7 @@ class LogTail:
                     entry, row = row, applied(stored(key) if before is None else before, kind, row) if name else b""
                     if kind != KEEP and entry not in row:
                         self.replaced.append((key, entry, row))
-                if before:
+                if before and not row.startswith(before):
                     self.replaced.append((key, before, row))
                 elif not rows:
                     self.first_ticks = written_ticks

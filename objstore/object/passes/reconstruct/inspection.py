@@ -55,7 +55,7 @@ class WriteInspector:
             return None
         # File times are coarse, so the next inspection overlaps this one.
         began_ns = int((self.clock.now().seconds - STABLE_AFTER_S) * 1e9)
-        changed, prepared, has_foreign = local.partition(partition).changed_since(last.began_ns), [], False
+        changed, prepared, has_foreign = local.irregular_since(partition, index, last.began_ns), [], False
         while hashes := list(islice(changed, _HASHES_AT_ONCE)):
             for hash_hex, (versions, _) in local.holdings(partition, hashes).items():
                 prepared += [hash_hex] if versions.prepared else []
