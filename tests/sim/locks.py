@@ -23,6 +23,8 @@ from tests.support.s3_site import Reply, S3Site
 
 BUCKET = "locked"
 _CLIENTS, _REQUESTS = 4, 20
+_CODED_REQUESTS = 5
+"""A request on an erasure-coded policy costs the simulator about four times as much."""
 _TIMEOUT_S = 120.0
 _TAGS = b"<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
 
@@ -78,7 +80,7 @@ class LockingClients:
         return "the legal hold was lost" if version.is_held and not is_held else ""
 
     def _talk(self, chance: random.Random) -> None:
-        for _ in range(_REQUESTS):
+        for _ in range(_REQUESTS if self._world.scheme is None else _CODED_REQUESTS):
             eventlet.sleep(chance.choice((0.0, 0.02, 1.0, 2.0)))
             self._put(chance)
             if self.versions:

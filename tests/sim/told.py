@@ -5,9 +5,9 @@
     5xx, no response  the operation may have taken effect, may do so later, or may never
 
 The model allows three exceptions that doc/operations/consistency.md names. A PUT that fails while its container is
-being deleted may take effect and then be rolled back. The body of a PUT without a response may become visible under the
-metadata of a POST. A large unconditional upload may lose to a concurrent conditional write, or get the metadata of a
-concurrent POST.
+being deleted may take effect and then be rolled back, or revive the container if its proxy has crashed. The body of a
+PUT without a response may become visible under the metadata of a POST. A large unconditional upload may lose to a
+concurrent conditional write, or get the metadata of a concurrent POST.
 
 Every write of an object or of metadata stores a unique tag in the metadata, so a read identifies the write that it
 sees. A container is modelled as a name without content.
@@ -145,6 +145,8 @@ def accesses(operations: Iterable[Operation]) -> dict[str, list[Access]]:
                 found[each.path].append(Access(each.sent, NEVER, ANYTHING, Effect.PUT, content, each.tag, each))
             own = Need(False, frozenset({content}))
             found[each.path].append(Access(each.sent, NEVER, own, Effect.DELETE, of=each))
+            if not each.status:
+                found[each.container].append(Access(each.sent, NEVER, ABSENT, Effect.PUT, of=each))
     return found
 
 

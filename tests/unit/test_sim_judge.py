@@ -63,10 +63,12 @@ FINE = {
     "full": ["make c", "put a", "remove 409", "delete", "delete 404", "remove"],
     "no container": ["make c", "remove", "put a 404", "see -", "make d", "put a", "see d"],
     "no answer, then below a POST": ["make c", "put a", "~ put b", "post m", "get a m", "get b m"],
+    "revived by a crashed proxy": ["make c", "~ put a", "remove", "see -", "see"],
     "taken back": ["make c", "| put a 404", "get a", "remove", "get -"],
 }
 WRONG = {
     "not taken back": (["make c", "remove", "put a 404", "make d", "get a"], Kind.FOREIGN, "c/o", [4]),
+    "revived without a cause": (["make c", "remove", "see c"], Kind.CONTAINER_BACK, "c", [0, 1, 2]),
     "old": (["make c", "put a", "put b", "get a"], Kind.OLD, "c/o", [1, 2, 3]),
     "back": (["make c", "put a", "delete", "get a"], Kind.BACK, "c/o", [1, 2, 3]),
     "back for a tag": (["make c", "put a", "delete", "post m"], Kind.BACK, "c/o", [2, 3]),
