@@ -364,7 +364,8 @@ class Engine(Protocol):
 
     Promised: A promise to another write blocks this write.
     LostPromise: The order is WriteOrder.PROMISED, but the write holds no valid promise.
-    Conflict: The order is not WriteOrder.BY_DATE, and a newer version is stored.
+    Conflict: The order is LAST or PROMISED, and a newer version is stored. Or it is LAST or UNIQUE, and a stored body
+        has the same timestamp.
     """
 
     def open(self, address: ObjectAddress, preferences: Wanted = None) -> StoredObject | Absent:

@@ -24,7 +24,7 @@ from typing import NamedTuple
 from objstore.core.errors import Conflict, LostPromise, Promised
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.resolve import LiveSet
+from objstore.storage.resolve import NOTHING, LiveSet
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.fragments import Fragment
 
@@ -115,17 +115,29 @@ class WriteAdmission(NamedTuple):
         Raises Promised if another write's promise blocks this one, Conflict if a newer version is stored, and
         LostPromise if the write's own promise is no longer valid.
         """
-        if self.order is not WriteOrder.BY_DATE:
-            present = live()
+        present = NOTHING if self.order is WriteOrder.BY_DATE else live()
+        if self.order in (WriteOrder.LAST, WriteOrder.PROMISED):
             if present.timestamp is not None and self._is_outdated(present, present.timestamp):
                 raise Conflict(name, present.timestamp)
             if present.fragments and self._meets_fragment(present):
                 raise Conflict(name, present.fragments[0].timestamp)
+        if self.order in (WriteOrder.UNIQUE, WriteOrder.LAST) and self._replaces_body(present):
+            raise Conflict(name, self.timestamp)
         if self.order is WriteOrder.PROMISED:
             if found is None or not found.is_good(self.timestamp, present, self.machine()):
                 raise LostPromise(name)
         elif found is not None and self._is_blocked_by(found, live) and found.blocks_others(self.machine()):
             raise Promised(name, found.timestamp)
+
+    def _replaces_body(self, present: LiveSet) -> bool:
+        """Returns whether a body, or a fragment with the same index, already has this write's timestamp.
+
+        The handlers check that too, but without the lock. A fragment that commits its prepared self replaces nothing.
+        """
+        if self.fragment is None:
+            return not self.is_post and present.data is not None and present.data.timestamp == self.timestamp
+        own = self.timestamp, self.fragment.index
+        return self.is_prepare and any((file.timestamp, file.fragment_index) == own for file in present.fragments)
 
     def _is_outdated(self, present: LiveSet, touched: Timestamp) -> bool:
         """Returns whether a newer change supersedes this write.

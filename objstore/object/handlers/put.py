@@ -23,7 +23,7 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.expiry import ExpiryUpdates
-from objstore.object.handlers.put_body import PutBody, PutParameters, is_unwanted, parse_put
+from objstore.object.handlers.put_body import PutBody, PutParameters, ReceivedBody, is_unwanted, parse_put
 from objstore.object.handlers.put_fragment import FragmentPut
 from objstore.object.updates.container_updates import (
     MoreHeaders,
@@ -77,11 +77,21 @@ class PutHandler:
                 replicas = container_replicas(request, upload.path, footers)
                 change.begin()
                 with self._context.updates.announced(replicas):
-                    body.store(received)
+                    self._store(upload, body, received)
                 size = body.intake.size
             more = self._report(request, upload, replaced.delete_at_s, headers, footers, size, replicas)
         own = sync_headers | self._context.primaries(upload.address)
         return plain(HTTPStatus.CREATED, headers={"etag": f'"{headers[ETAG]}"', **replaced.later, **more, **own})
+
+    def _store(self, upload: PutParameters, body: PutBody, received: ReceivedBody) -> None:
+        """Stores the body, unless a copy of the same write has overtaken it."""
+        try:
+            body.store(received)
+        except Conflict:
+            _, stored = self._context.stat(upload.address)
+            own = received.timestamp, received.timestamp, received.headers[ETAG]
+            if isinstance(stored, Absent) or (stored.timestamp, stored.data_timestamp, stored.etag) != own:
+                raise
 
     def _check_existing(
         self, request: Request, upload: PutParameters, stored: StoredObject | Absent

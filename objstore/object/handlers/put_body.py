@@ -165,10 +165,12 @@ class PutBody:
         """
         header, (timestamp, headers, footers) = self._request.header, received
         part_power = next_part_power(header)
+        order = WriteOrder.of(header if self._framing is None else footers.get)
+        if order is WriteOrder.BY_DATE and not is_replicated(header):
+            order = WriteOrder.UNIQUE
         if self._framing is None:
-            self.intake.commit(timestamp, headers, part_power, WriteOrder.of(header), fragment)
+            self.intake.commit(timestamp, headers, part_power, order, fragment)
         else:
-            order = WriteOrder.of(footers.get)
             retry_while_promised(
                 lambda: self.intake.commit(timestamp, headers, part_power, order, fragment), lambda _: True
             )

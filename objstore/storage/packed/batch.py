@@ -118,7 +118,8 @@ class RecordWrites:
             after = live.names
             if files and _belongs_with_files(name, live, files):
                 return False
-            self._admit(address, before, WriteAdmission(timestamp, order, self._drive.files.boot_time, META in name))
+            boot_time = self._drive.files.boot_time
+            self._admit(address, before, WriteAdmission(timestamp, order, boot_time, META in name, fragment))
             if name not in after:
                 return True
             if files:

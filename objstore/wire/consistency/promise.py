@@ -71,6 +71,8 @@ class WriteOrder(Enum):
     BY_DATE = ""
     LAST = title(_LAST)
     PROMISED = title(PROMISED)
+    UNIQUE = "X-Backend-Objstore-Unique"
+    """BY_DATE for a proxy's PUT, which must not replace a body with the same timestamp. Only servers choose it."""
 
     @property
     def headers(self) -> list[tuple[str, str]]:
