@@ -97,6 +97,9 @@ rules (middleware/objects/versioning/s3_objects.py)."""
 EXACT_DELETE = "objstore.exact_delete"
 """Present if the versioning filter must apply this DELETE's CONDITION and X-Timestamp to the link or the noncurrent
 version that it removes. Lifecycle rules use it (container/passes/lifecycle/removal.py)."""
+NEW_VERSION = "objstore.new_version"
+"""Present if this PUT's X-Timestamp is the id of a new version. Another proxy may have chosen the same id, so the PUT
+gets 503 if any replica reports a conflict."""
 OPERATION = "objstore.operation"
 """The Operation that the request was before a filter rewrote it (authz/request_parser.py). It is usually absent."""
 COPY_SOURCE = "objstore.copy_source"

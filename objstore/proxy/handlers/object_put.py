@@ -16,7 +16,7 @@ from objstore.core.http.headers import environ_key, title
 from objstore.core.row_etag import completed
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, UPLOAD_FOOTERS
+from objstore.http.wsgi.environ import BEFORE_COMMIT, CONDITION, NEW_VERSION, UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import HTML, Response, page
@@ -122,6 +122,8 @@ class ObjectPuts:
             return refused
         change, upload = self._opened(change, length, is_strong=conditional is not None)
         if not upload.is_open:
+            if _has_taken_id(change, upload.write):
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             refused = _refusal(upload.write, change.stamp)
             if refused.status == HTTPStatus.ACCEPTED and conditional is not None and is_conditional(change.request):
                 # It cannot count as stored and overwritten, because the later write may have had the same condition.
@@ -213,7 +215,7 @@ class ObjectPuts:
 
     def _stored(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str) -> Response:
         """Returns the response to a PUT whose body has been sent with this timestamp."""
-        status = write.settled(write.status)
+        status = HTTPStatus.SERVICE_UNAVAILABLE if _has_taken_id(change, write) else write.settled(write.status)
         if is_success(status):
             status = HTTPStatus.CREATED  # The commit of a fragment gets 202 if a later write has replaced it.
             is_listed = self._changes.is_visible(change, stamp, write, etag)
@@ -237,6 +239,11 @@ class ObjectPuts:
             plan = self._changes.plan(change, [*self._changes.headers(change), NO_BODY], method="DELETE")
             self._changes.writer(change).delete(plan)
         return doubt
+
+
+def _has_taken_id(change: ObjectChange, write: ReplicatedWrite) -> bool:
+    """Returns whether the write is a new version whose id another write may have too."""
+    return NEW_VERSION in change.request.environ and write.has_conflict
 
 
 def _footers(request: Request, etag: str) -> Mapping[str, str]:

@@ -99,6 +99,7 @@ class FragmentWrite:
             commit = self._new_write(partial(_committing, plan, instead=(foreign, partial(storing, []))))
             commit.run(whom)
         ignore_later_changes(commit)
+        commit.prepare_replies = prepare.replies
         if batch is not None and row_replicas is not None:
             commit.row_replicas = row_replicas
             batch.confirm(row_replicas, list(commit.stored.values()), sent)

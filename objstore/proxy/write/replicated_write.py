@@ -109,6 +109,8 @@ class ReplicatedWrite:
         )
         self.replies: list[WriteReply] = []
         """The final responses, except 5xx."""
+        self.prepare_replies: Sequence[WriteReply] = ()
+        """If this write commits fragments, the responses to the write that has prepared them."""
         self.ready_heads: list[WriteReply] = []
         """The 100 Continue responses."""
         self.stored: dict[int, ReplicaLocation] = {}
@@ -132,6 +134,11 @@ class ReplicatedWrite:
         another."""
         is_open = self.quorum.needs_all and self.replicas.unanswered
         return HTTPStatus.SERVICE_UNAVAILABLE if is_open else self.quorum.final()
+
+    @property
+    def has_conflict(self) -> bool:
+        """Whether any replica has another write that is at least as new."""
+        return any(reply.status == HTTPStatus.CONFLICT for reply in (*self.prepare_replies, *self.replies))
 
     def settled(self, status: int) -> int:
         """Returns the status of a PUT that will not be retried. A 409 must be certain, for the client gets 202."""

@@ -325,6 +325,7 @@ class ObjectVersions:
         """
         at = at or self._clock.now()
         marker = internal_environ(environ, "PUT", version_path(path, at), x_timestamp=at.internal)
+        marker[keys.NEW_VERSION] = True
         marker["CONTENT_TYPE"] = DELETED_TYPE
         marker[keys.CONTENT_TYPE_PARAMETERS] = DELETED_PARAMETER
         if is_null:
@@ -533,7 +534,7 @@ def _data_environ(environ: Environ, path: ClientPath, at: Timestamp) -> Environ:
     """Converts the client's PUT into the PUT of a version."""
     child = _redirected(environ, version_path(path, at), is_authorized=True)
     child.pop(keys.CONDITION, None)
-    child[keys.NEVER_EXPIRES] = True
+    child[keys.NEVER_EXPIRES] = child[keys.NEW_VERSION] = True
     child["HTTP_X_TIMESTAMP"] = at.internal
     if is_true(child.pop("HTTP_X_DETECT_CONTENT_TYPE", None)) or not child.get("CONTENT_TYPE"):
         # The proxy would guess from the version's name, which has no file extension.
