@@ -13,12 +13,15 @@ versions, and the read takes the newest that is not ruled out:
 A slot is silent if no in-sync member of it has responded. What a stale member has still counts; what it lacks proves
 nothing. Once all members have responded, everything that survives is known, and the read uses that.
 
+Two writes can have the same timestamp, and their fragments must not add up to W. Before a version's first commit, or
+a rebuild for it, the caller therefore finds out which write each holder has (identify()).
+
 See doc/decisions/0042-erasure-coding.md for the argument.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Set
+from collections.abc import Collection, Mapping, Set
 from functools import reduce
 from typing import NamedTuple
 
@@ -63,6 +66,7 @@ class FragmentQuorum:
         self._versions: dict[int, FragmentVersions] = {}
         self._in_sync: Set[int] = set()
         self._excused: set[int] = set()
+        self._rivals: dict[Timestamp, set[int]] = {}
 
     def record(self, member: int, versions: FragmentVersions, in_sync: Set[int]) -> None:
         """Records a member's versions. `in_sync` are the members that are in sync after this response."""
@@ -77,6 +81,20 @@ class FragmentQuorum:
     def excuse(self, member: int) -> None:
         """Records that a push to a member has failed. If it has no fragment to serve, it need not have the change."""
         self._excused.add(member)
+
+    def identify(self, timestamp: Timestamp, identities: Mapping[int, str]) -> None:
+        """Records the write that each holder of a prepared version has. Only the most widespread one then counts.
+
+        If that one is ruled out, so are the others. A holder without an identity counts as silent.
+        """
+        writes: dict[str, list[int]] = {}
+        for member in [member for member, versions in self._versions.items() if versions.indexes(timestamp)]:
+            if identity := identities.get(member):
+                writes.setdefault(identity, []).append(member)
+            else:
+                self.lose(member)
+        others = sorted(writes, key=lambda identity: (self._possible(writes[identity]), identity))[:-1]
+        self._rivals[timestamp] = {member for identity in others for member in writes[identity]}
 
     @property
     def newest(self) -> ReplicaTimes:
@@ -143,7 +161,10 @@ class FragmentQuorum:
 
     def _holders(self, timestamp: Timestamp) -> list[int]:
         """Returns the members that have any fragment of a version."""
-        return [member for member, versions in self._versions.items() if versions.indexes(timestamp)]
+        return [member for member in self._versions if self._indexes(member, timestamp)]
+
+    def _indexes(self, member: int, timestamp: Timestamp) -> list[int]:
+        return [] if member in self._rivals.get(timestamp, ()) else self._versions[member].indexes(timestamp)
 
     def _possible(self, members: Collection[int]) -> int:
         """Returns the number of slots that are silent or have one of these members."""
@@ -151,13 +172,13 @@ class FragmentQuorum:
         return slots.count - len(slots.touched(self._in_sync) - slots.touched(members))
 
     def _is_decodable(self, timestamp: Timestamp) -> bool:
-        indexes = {index for versions in self._versions.values() for index in versions.indexes(timestamp)}
+        indexes = {index for member in self._versions for index in self._indexes(member, timestamp)}
         return len(indexes) >= self._data_count
 
     def _without_own(self, timestamp: Timestamp) -> tuple[int, ...]:
         """Returns the members that lack their own fragment of a version."""
         own = self._slots.of
-        return tuple(member for member, each in self._versions.items() if own(member) not in each.indexes(timestamp))
+        return tuple(member for member in self._versions if own(member) not in self._indexes(member, timestamp))
 
     def _has_write_quorum(self, members: Set[int]) -> bool:
         return self._slots.filled(members & self._counted, self._in_sync) >= self._write_quorum

@@ -246,6 +246,16 @@ def write_identity(headers: Mapping[str, str]) -> str:
     return headers.get(WRITE_ID) or headers.get(OBJECT_ETAG, "")
 
 
+def identity_query(timestamp: Timestamp) -> list[tuple[str, str]]:
+    """Returns the headers of a HEAD that finds this version, even if it is only prepared or has expired."""
+    return [preferences_header([Preference(timestamp)]), ("X-Backend-Replication", "True")]
+
+
+def identity_in(headers: Mapping[str, str], timestamp: Timestamp) -> str:
+    """Returns the identity from the response to an identity_query(), or "" if the drive lacks that version."""
+    return write_identity(headers) if timestamp_in(headers, WRITTEN) == timestamp else ""
+
+
 def parse_index(name: str, text: str | None) -> int:
     """Parses the fragment index in the header with this name. Raises BadRequest."""
     if text is None or not (text.isascii() and text.isdigit() and len(text) <= 3 and int(text) <= INDEX_MAX):

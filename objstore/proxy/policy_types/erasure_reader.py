@@ -35,6 +35,7 @@ from objstore.wire.fragments import (
     are_settled,
     is_fragment_header,
     preferences_header,
+    write_identity,
 )
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import (
@@ -149,10 +150,24 @@ class ErasureReader:
             return ObjectReadResult(HTTPStatus.NOT_FOUND, not_found_headers(times.touched))  # The object has expired.
         exchanges = list(read.responses.values())
         read.responses.clear()
+        nodes = partial(read.holders_first, times.data)
         try:
-            return self._found(head, exchanges, partial(read.holders_first, times.data), plain, header, name)
+            result = self._found(head, exchanges, nodes, plain, header, name)
         finally:
             read.responses.update(enumerate(exchanges))
+        if result is None and (other := self._other_write(read, times, plain, head)) is not None:
+            return self._found(other, [], nodes, plain, header, name)
+        return result
+
+    def _other_write(
+        self, read: FragmentQuorumRead, times: ReplicaTimes, plain: BackendRequest, failed: ResponseHead
+    ) -> ResponseHead | None:
+        """Returns the head of a write with the same timestamp as one that has too few fragments.
+
+        A drive keeps its fragment of a write that has lost to another one with the same timestamp.
+        """
+        identity = write_identity(failed.headers)
+        return self._find_head(read, times, plain, lambda head: write_identity(head.headers) not in ("", identity))
 
     def _found(
         self,
@@ -187,6 +202,16 @@ class ErasureReader:
         for exchange in read.responses.values():
             if exchange.head is not None and _describes(exchange.head, times):
                 return exchange.head
+        return self._find_head(read, times, plain, lambda _: True)
+
+    def _find_head(
+        self,
+        read: FragmentQuorumRead,
+        times: ReplicaTimes,
+        plain: BackendRequest,
+        is_wanted: Callable[[ResponseHead], bool],
+    ) -> ResponseHead | None:
+        """Queries the known holders of a version one by one, and returns the first wanted head that describes it."""
         holders = [
             node
             for node in read.nodes
@@ -198,7 +223,7 @@ class ErasureReader:
         try:
             while calls.active or calls.send_next(request):
                 for _, head in calls.wait_for_heads():
-                    if _describes(head, times):
+                    if _describes(head, times) and is_wanted(head):
                         return head
         finally:
             calls.close()

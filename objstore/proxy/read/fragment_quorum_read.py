@@ -96,7 +96,7 @@ class FragmentQuorumRead:
             elif decision is None:
                 break
             else:
-                self._repair(decision)
+                self._repair(decision, is_thorough)
             for member in list(self.versions):
                 self._lose(member)
                 self._calls.send(self._calls.nodes[member], self._calls.how_new)
@@ -172,8 +172,15 @@ class FragmentQuorumRead:
         self._quorum.lose(member)
         self._in_sync.lose(self._calls.nodes[member])
 
-    def _repair(self, step: CommitStep | PushStep) -> None:
+    def _repair(self, step: CommitStep | PushStep, is_thorough: bool) -> None:
         repair = FragmentRepair(self._services, self._place, self._calls, self._use_replication)
+        if (timestamp := step.timestamp) is not None and timestamp > self._quorum.newest.data:
+            holders = [member for member, versions in self.versions.items() if versions.indexes(timestamp)]
+            self._quorum.identify(timestamp, repair.identities(timestamp, holders))
+            revised = self._quorum.decide(is_final=True, is_thorough=is_thorough)
+            if not isinstance(revised, CommitStep | PushStep) or revised.timestamp != timestamp:
+                return
+            step = revised
         if isinstance(step, CommitStep):
             repair.commit(step, is_committed_elsewhere=self._quorum.newest.data == step.timestamp)
             return

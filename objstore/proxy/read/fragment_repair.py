@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from contextlib import closing
 from dataclasses import dataclass
 from urllib.parse import unquote
 
 from objstore.consistency.fragment_quorum import CommitStep, PushStep
 from objstore.core.http.headers import title
 from objstore.core.names import backend_path
+from objstore.core.timestamp import Timestamp
+from objstore.http.client.api import ResponseHead
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.update_targets import target_headers
-from objstore.wire.fragments import COMMIT, commit_headers
+from objstore.ring.model import ReplicaLocation
+from objstore.wire.fragments import COMMIT, commit_headers, identity_in, identity_query
 from objstore.wire.object_change import NEXT_PART_POWER
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.update_targets import CONTAINER
@@ -32,7 +37,7 @@ class FragmentRepair:
 
         They also keep their rows for the updater, because only they know whether the expiry queue needs one.
         """
-        place, nodes = self.place, [self.calls.nodes[member] for member in step.members]
+        place = self.place
         account, container, _ = backend_path(f"/-{unquote(place.path, 'latin-1')}", 5, 5).of_object
         rows = self.services.container_place(account, container)
         headers = [
@@ -43,14 +48,14 @@ class FragmentRepair:
         ]
         if place.ring.next_part_power is not None:
             headers.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
-        request = BackendRequest(COMMIT, place.path, headers)
-        commits = self.services.primary_calls(place, request, self.use_replication, nodes)
-        commits.send_all(request)
-        try:
-            while commits.active:
-                commits.wait_for_heads()
-        finally:
-            commits.close()
+        self._request_all(BackendRequest(COMMIT, place.path, headers), step.members)
+
+    def identities(self, timestamp: Timestamp, members: Iterable[int]) -> dict[int, str]:
+        """Returns the identity of the write that each responding member has with this timestamp."""
+        request = BackendRequest("HEAD", self.place.path, [*self.calls.how_new.headers, *identity_query(timestamp)])
+        return {
+            node.index or 0: identity_in(head.headers, timestamp) for node, head in self._request_all(request, members)
+        }
 
     def push(self, step: PushStep) -> list[int]:
         """Has the first holder that responds push to the others. Returns the members that now have the data."""
@@ -60,3 +65,13 @@ class FragmentRepair:
             if repaired is not None:
                 return repaired
         return []
+
+    def _request_all(
+        self, request: BackendRequest, members: Iterable[int]
+    ) -> list[tuple[ReplicaLocation, ResponseHead]]:
+        nodes, heads = [self.calls.nodes[member] for member in members], []
+        with closing(self.services.primary_calls(self.place, request, self.use_replication, nodes)) as calls:
+            calls.send_all(request)
+            while calls.active:
+                heads += calls.wait_for_heads()
+        return heads

@@ -34,12 +34,12 @@ from objstore.wire.fragments import (
     DISCARD,
     FragmentVersions,
     commit_headers,
-    preferences_header,
+    identity_in,
+    identity_query,
 )
 from objstore.wire.replication.fragments import Holding
 
 COMMITTED, DISCARDED = "committed", "discarded"
-_OF_ANY_VERSION = [preferences_header([]), ("X-Backend-Replication", "True")]
 
 
 @dataclass
@@ -75,15 +75,18 @@ class Settlement:
 
     def _look(self) -> tuple[ObjectState, FragmentQuorum]:
         slots = replica_slots_of(self.members)
-        in_sync, held = InSyncReplicas(slots), {}
+        in_sync, held, identities = InSyncReplicas(slots), {}, {}
         for member in self.members:
-            reply = self._request(member, "HEAD", _OF_ANY_VERSION)
+            reply = self._request(member, "HEAD", identity_query(self.timestamp))
             if (versions := _versions_in(reply, HTTPStatus.OK, HTTPStatus.NOT_FOUND)) is not None:
                 assert isinstance(reply, Reply)
                 in_sync.record(member, reply.headers)
                 held[member.id] = Holding(versions)
+                identities[member.index or 0] = identity_in(reply.headers, self.timestamp)
         state = ObjectState("", [each for each in self.members if each.id in held], held)
-        return state, quorum_of(self.scheme, slots, state, in_sync.indexes)
+        quorum = quorum_of(self.scheme, slots, state, in_sync.indexes)
+        quorum.identify(self.timestamp, identities)
+        return state, quorum
 
     def _commit(self, holders: Sequence[ReplicaLocation]) -> bool:
         is_committed, refusing = False, []

@@ -159,6 +159,15 @@ def test_a_prepared_version_is_settled_only_on_evidence(drives, holders, silent,
     assert bool(rows) == (outcome == "committed")
 
 
+def test_two_writes_that_share_a_timestamp_and_the_drives_are_discarded(drives, monkeypatch):
+    monkeypatch.setattr(prepared, "ABANDONED_S", 0.0)
+    drives.put(NAME, SMALL)
+    drives.put(NAME, b"one write", (0, 1), NEW, is_committed=False)
+    drives.put(NAME, b"the other", (2, 3), NEW, is_committed=False)
+    assert drives.run()["committed"] == 0
+    drives.assert_whole(NAME, SMALL)
+
+
 def test_a_version_with_an_old_timestamp_is_not_aborted_at_first_sight(drives):
     """It may be a long upload whose other fragments are about to arrive."""
     drives.put(NAME, SMALL, (0,), is_committed=False)
