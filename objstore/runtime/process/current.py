@@ -94,6 +94,14 @@ def freeze_heap() -> None:
     (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
 
 
+def collect_garbage_less_often() -> None:
+    """Keeps the collector from examining the objects of the requests in progress every few requests.
+
+    The oldest generation is still collected after about as many allocations as by default.
+    """
+    gc.set_threshold(5000, 3, 3)
+
+
 def use_one_heap() -> None:
     """Makes all threads allocate from one heap. glibc would keep free memory in up to eight heaps for each core."""
     configure = getattr(_libc, "mallopt", None)

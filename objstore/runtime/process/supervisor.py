@@ -145,6 +145,7 @@ class Supervisor:
         current.raise_descriptor_limit()
         current.use_one_heap()
         current.keep_large_blocks()
+        current.collect_garbage_less_often()
         programs = list(self._plan())
         self._bind(programs)
         if self._options.user:
