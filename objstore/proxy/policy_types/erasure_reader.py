@@ -9,13 +9,15 @@ node (peers/local/objects.py).
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
+from contextlib import closing
 from functools import partial
 
 from objstore.consistency.quorum import fragment_read_quorum
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
 from objstore.core.http.ranges import ByteSpan
+from objstore.core.timestamp import Timestamp
 from objstore.erasure.layout import archive_range
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
@@ -33,6 +35,7 @@ from objstore.wire.fragments import (
     FragmentVersions,
     Preference,
     are_settled,
+    identity_in,
     is_fragment_header,
     preferences_header,
     write_identity,
@@ -120,6 +123,9 @@ class ErasureReader:
         try:
             if not are_settled([response.head.headers for response in responses]):
                 return None
+            heads = [response.head for response in responses]
+            if _are_of_several_writes(heads, timestamp_in(heads[0].headers, WRITTEN)):
+                return None
             others = partial(fragment_order, services, place)
             return self._found(responses[0].head, exchanges, others, plain, header, name)
         finally:
@@ -151,23 +157,34 @@ class ErasureReader:
         exchanges = list(read.responses.values())
         read.responses.clear()
         nodes = partial(read.holders_first, times.data)
+        is_disputed = _are_of_several_writes([head, *(each.head for each in exchanges)], times.data)
         try:
-            result = self._found(head, exchanges, nodes, plain, header, name)
+            result = None if is_disputed else self._found(head, exchanges, nodes, plain, header, name)
         finally:
             read.responses.update(enumerate(exchanges))
-        if result is None and (other := self._other_write(read, times, plain, head)) is not None:
-            return self._found(other, [], nodes, plain, header, name)
+        if result is None and (winner := self._winning_write(read, times, plain)) is not None:
+            if is_disputed or write_identity(winner.headers) != write_identity(head.headers):
+                return self._found(winner, [], nodes, plain, header, name)
         return result
 
-    def _other_write(
-        self, read: FragmentQuorumRead, times: ReplicaTimes, plain: BackendRequest, failed: ResponseHead
+    def _winning_write(
+        self, read: FragmentQuorumRead, times: ReplicaTimes, plain: BackendRequest
     ) -> ResponseHead | None:
-        """Returns the head of a write with the same timestamp as one that has too few fragments.
+        """Returns a head of the write that k members have with this timestamp, or None.
 
-        A drive keeps its fragment of a write that has lost to another one with the same timestamp.
+        Fewer than k drives can keep fragments of a write that has lost to another one with the same timestamp.
         """
-        identity = write_identity(failed.headers)
-        return self._find_head(read, times, plain, lambda head: write_identity(head.headers) not in ("", identity))
+        writes: dict[str, list[ResponseHead]] = {}
+        is_silent = self._services.faults.is_silent
+        nodes = [node for node in read.holders_first(times.data) if node.index in read.versions or not is_silent(node)]
+        with closing(self._heads(nodes, times, plain)) as heads:
+            for head in heads:
+                if identity := identity_in(head.headers, times.data):
+                    same = writes[identity] = [*writes.get(identity, ()), head]
+                    current = next((each for each in same if _describes(each, times)), None)
+                    if current is not None and len(same) >= self._place.erasure.data_fragments:
+                        return current
+        return None
 
     def _found(
         self,
@@ -202,32 +219,27 @@ class ErasureReader:
         for exchange in read.responses.values():
             if exchange.head is not None and _describes(exchange.head, times):
                 return exchange.head
-        return self._find_head(read, times, plain, lambda _: True)
-
-    def _find_head(
-        self,
-        read: FragmentQuorumRead,
-        times: ReplicaTimes,
-        plain: BackendRequest,
-        is_wanted: Callable[[ResponseHead], bool],
-    ) -> ResponseHead | None:
-        """Queries the known holders of a version one by one, and returns the first wanted head that describes it."""
         holders = [
             node
             for node in read.nodes
             if (versions := read.versions.get(node.index or 0)) and _has(versions, times)
         ]  # fmt: skip
+        with closing(self._heads(holders, times, plain)) as heads:
+            return next((head for head in heads if _describes(head, times)), None)
+
+    def _heads(
+        self, holders: Sequence[ReplicaLocation], times: ReplicaTimes, plain: BackendRequest
+    ) -> Generator[ResponseHead, None, None]:
+        """Queries servers for a version, one after the other, and yields their heads."""
         request = plain._replace(method="HEAD", headers=[*plain.headers, preferences_header([Preference(times.data)])])
         calls = self._services.primary_calls(self._place, request, self._use_replication, holders)
         calls.how_new = request
         try:
             while calls.active or calls.send_next(request):
                 for _, head in calls.wait_for_heads():
-                    if _describes(head, times) and is_wanted(head):
-                        return head
+                    yield head
         finally:
             calls.close()
-        return None
 
     def _metadata_on_handoff(self, plain: BackendRequest) -> ResponseHead | None:
         """Returns the head of an object of which no primary has a record, and that a handoff has committed."""
@@ -237,6 +249,10 @@ class ErasureReader:
         head = read.winner.head
         read.winner.discard()
         return head
+
+
+def _are_of_several_writes(heads: Iterable[ResponseHead | None], timestamp: Timestamp) -> bool:
+    return len({identity_in(head.headers, timestamp) for head in heads if head is not None} - {""}) > 1
 
 
 def _has(versions: FragmentVersions, times: ReplicaTimes) -> bool:
