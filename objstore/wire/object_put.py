@@ -50,6 +50,8 @@ from objstore.core.errors import BadRequest, ClientDisconnected
 from objstore.core.http.headers import is_true
 from objstore.wire.header_values import Header
 
+SAME_WRITE = "x-objstore-same-write"
+"""Marks a 409 whose cause is a copy of the same PUT, which was repeated or overtaken by replication."""
 CRC_FOOTER = "X-Objstore-Body-Crc32c"
 TIMESTAMP_FOOTER = "X-Objstore-Timestamp"
 MAX_HEAD_BYTES = 4096

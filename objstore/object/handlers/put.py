@@ -23,7 +23,15 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.expiry import ExpiryUpdates
-from objstore.object.handlers.put_body import PutBody, PutParameters, ReceivedBody, is_unwanted, parse_put
+from objstore.object.handlers.put_body import (
+    PutBody,
+    PutParameters,
+    ReceivedBody,
+    announced_headers,
+    is_same_write,
+    is_unwanted,
+    parse_put,
+)
 from objstore.object.handlers.put_fragment import FragmentPut
 from objstore.object.updates.container_updates import (
     MoreHeaders,
@@ -34,6 +42,7 @@ from objstore.object.updates.container_updates import (
 )
 from objstore.storage.engine import ETAG, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
+from objstore.wire.object_put import SAME_WRITE
 
 
 class _Replaced(NamedTuple):
@@ -89,8 +98,9 @@ class PutHandler:
             body.store(received)
         except Conflict:
             _, stored = self._context.stat(upload.address)
-            own = received.timestamp, received.timestamp, received.headers[ETAG]
-            if isinstance(stored, Absent) or (stored.timestamp, stored.data_timestamp, stored.etag) != own:
+            if isinstance(stored, Absent) or not stored.timestamp == stored.data_timestamp == received.timestamp:
+                raise
+            if not is_same_write(stored.headers, received.headers):
                 raise
 
     def _check_existing(
@@ -104,7 +114,10 @@ class PutHandler:
         if is_unwanted(self._context, request, stored):
             return plain(HTTPStatus.PRECONDITION_FAILED, "The object exists")
         if stored.data_timestamp == upload.timestamp:
-            return refused(Conflict(upload.address.name, upload.timestamp), self._report_again(request, upload, stored))
+            headers = dict(self._report_again(request, upload, stored))
+            if is_same_write(stored.headers, announced_headers(self._context, request, upload)):
+                headers[SAME_WRITE] = "yes"
+            return refused(Conflict(upload.address.name, upload.timestamp), headers)
         if stored.data_timestamp > upload.timestamp:
             raise Conflict(upload.address.name, stored.data_timestamp)
         is_later = stored.timestamp > upload.timestamp

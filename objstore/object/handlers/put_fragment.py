@@ -6,6 +6,8 @@ in its final state. Rows are sent only for a committed version. See doc/formats/
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from objstore.core.errors import Conflict
 from objstore.core.http.headers import LATER, is_true
 from objstore.core.timestamp import Timestamp
@@ -15,18 +17,22 @@ from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.commit import VersionCommits
-from objstore.object.handlers.put_body import PutBody, PutParameters, ReceivedBody, is_unwanted
+from objstore.object.handlers.put_body import (
+    PutBody,
+    PutParameters,
+    ReceivedBody,
+    announced_headers,
+    is_same_write,
+    is_unwanted,
+)
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import ETAG, Absent, StoredObject
 from objstore.wire.fragments import (
     FRAGMENT_INDEX,
-    OBJECT_ETAG,
-    WRITE_ID,
     Fragment,
     FragmentVersions,
     is_prepare_only,
     parse_index,
-    write_identity,
 )
 from objstore.wire.object_change import is_replicated
 from objstore.wire.update_targets import AGAIN
@@ -88,9 +94,9 @@ class FragmentPut:
             if parse_index(FRAGMENT_INDEX, request.header(FRAGMENT_INDEX)) in versions.indexes(timestamp):
                 raise conflict
             return None
-        identity = request.header(WRITE_ID) or request.header(OBJECT_ETAG)
+        is_own = is_same_write(stored.headers, announced_headers(self._context, request, upload))
         is_again = is_true(request.header(AGAIN))
-        if is_prepare_only(request.header) and identity == write_identity(stored.headers) and not is_again:
+        if is_prepare_only(request.header) and is_own and not is_again:
             return None  # A repair has overtaken this request.
         return refused(conflict, self._commits.report(request, upload.path, address, None, is_again=True))
 
@@ -104,20 +110,24 @@ class FragmentPut:
         versions: FragmentVersions,
     ) -> None:
         """Stores the fragment, unless it is already there. Raises Conflict if another write has its timestamp."""
-        identity = write_identity(received.headers)
         if versions.indexes(fragment.timestamp) and not is_replicated(request.header):
-            if self._identity(address, fragment.timestamp) not in (None, identity):
+            stored = self._stored_headers(address, fragment.timestamp)
+            if stored is not None and not is_same_write(stored, received.headers):
                 raise Conflict(address.name, versions.latest)
         try:
             body.store(received, fragment)
         except Conflict:
-            if fragment.is_committed or self._identity(address, fragment.timestamp, fragment.index) != identity:
+            stored = (
+                None if fragment.is_committed else self._stored_headers(address, fragment.timestamp, fragment.index)
+            )
+            if stored is None or not is_same_write(stored, received.headers):
                 raise
 
-    def _identity(self, address: ObjectAddress, timestamp: Timestamp, index: int | None = None) -> str | None:
-        """Returns the identity of the write whose fragment is stored with this timestamp, or None without one."""
+    def _stored_headers(
+        self, address: ObjectAddress, timestamp: Timestamp, index: int | None = None
+    ) -> Mapping[str, str] | None:
+        """Returns the headers of the fragment that is stored with this timestamp, or None without one."""
         _, stored = self._context.stat(address, timestamp)
         if isinstance(stored, Absent) or stored.versions is None:
             return None
-        is_held = index is None or index in stored.versions.indexes(timestamp)
-        return write_identity(stored.headers) if is_held else None
+        return stored.headers if index is None or index in stored.versions.indexes(timestamp) else None

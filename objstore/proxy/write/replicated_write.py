@@ -53,7 +53,7 @@ from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
 from objstore.wire.consistency.times import STALE
 from objstore.wire.fragments import COMMIT
-from objstore.wire.object_put import UploadCapabilities
+from objstore.wire.object_put import SAME_WRITE, UploadCapabilities
 
 FINAL_TIMEOUT_S = 60.0
 """The wait for final responses while there is no quorum. The body cannot be resent, and its fsync may be slow."""
@@ -138,7 +138,8 @@ class ReplicatedWrite:
     @property
     def has_conflict(self) -> bool:
         """Whether any replica has another write that is at least as new."""
-        return any(reply.status == HTTPStatus.CONFLICT for reply in (*self.prepare_replies, *self.replies))
+        replies = (*self.prepare_replies, *self.replies)
+        return any(reply.status == HTTPStatus.CONFLICT and SAME_WRITE not in reply.headers for reply in replies)
 
     def settled(self, status: int) -> int:
         """Returns the status of a PUT that will not be retried. A 409 must be certain, for the client gets 202."""

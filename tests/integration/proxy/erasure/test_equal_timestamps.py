@@ -1,12 +1,19 @@
 """Two proxies choose the same timestamp for different writes of one object."""
 
+from hashlib import md5
+
 import pytest
 
+from objstore.core.policy import ErasureScheme
+from objstore.http.wsgi.request import Request
+from objstore.object.handlers.put import PutHandler
 from objstore.runtime.clock import SystemClock
 from objstore.storage.resolve import committed_name
 from tests.integration.proxy.erasure.conftest import LARGE, SMALL, body_of
 from tests.support.clock import SimClock
+from tests.support.object_server import FakeBody
 from tests.support.s3_site import S3Site
+from tests.support.storage_nodes import StorageNodes
 
 OLD, ONE, OTHER = (body_of(SMALL, seed) for seed in range(3))
 ENABLED = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
@@ -23,13 +30,22 @@ def test_fragments_of_two_writes_do_not_add_up_to_a_quorum(site, holders, expect
         assert (response.status, response.body == expected) == (200, True)
 
 
-def test_a_fragment_of_the_losing_write_does_not_hide_the_object(site):
+@pytest.mark.parametrize("loser", [OTHER, b""], ids=["other", "empty"])
+def test_a_fragment_of_the_losing_write_does_not_hide_the_object(site, loser):
     stamp = {"x-timestamp": SystemClock().now().internal}
-    site.interrupted_put(OTHER, prepared={0}, headers=stamp)
+    site.interrupted_put(loser, prepared={0}, headers=stamp)
     assert site.put(ONE, stamp).status == 201
     (stray,) = site.files(0)
     stray.rename(stray.with_name(committed_name(stray.name)))  # The reconstructor would commit it.
     assert {site.get().body for _ in range(8)} == {ONE}
+    assert {site.get({"if-match": md5(ONE).hexdigest()}).status for _ in range(8)} == {200}
+
+
+def test_a_read_that_lacks_fragments_does_not_fall_back_to_the_losing_write(site):
+    stamp = {"x-timestamp": SystemClock().now().internal}
+    site.interrupted_put(b"", prepared={3}, headers=stamp)
+    assert site.put(ONE, stamp).status == 201
+    assert site.get(without=(1, 2)).status == 503
 
 
 @pytest.mark.parametrize(("method", "size"), [("PUT", SMALL), ("PUT", LARGE), ("DELETE", 0)])
@@ -39,8 +55,28 @@ def test_a_version_whose_id_is_taken_is_not_acknowledged(site, monkeypatch, meth
     s3 = S3Site(site.proxy)
     bucket = s3.bucket()
     assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
-    version = s3("PUT", bucket, "key", body=ONE).headers["x-amz-version-id"]
+    version = s3("PUT", bucket, "key", body=b"").headers["x-amz-version-id"]
     assert s3(method, bucket, "key", body=body_of(size, 9)).status == 503
-    assert s3("GET", bucket, "key", query={"versionId": version}).body == ONE
+    assert s3("GET", bucket, "key", query={"versionId": version}).headers["content-length"] == "0"
     stopped.advance(1)
     assert s3(method, bucket, "key", body=body_of(size, 9)).headers["x-amz-version-id"] != version
+
+
+@pytest.mark.parametrize("scheme", [None, ErasureScheme(2, 2)], ids=["replicas", "fragments"])
+def test_a_version_that_reaches_a_server_twice_is_acknowledged(tmp_path, monkeypatch, scheme):
+    handle, repeats = PutHandler.__call__, [1]
+
+    def twice(self, request):
+        if "versions" in request.environ["PATH_INFO"] and repeats and repeats.pop():
+            body = request.body.read()
+            handle(self, Request(request.environ | {"wsgi.input": FakeBody([body])}))
+            request = Request(request.environ | {"wsgi.input": FakeBody([body])})
+        return handle(self, request)
+
+    monkeypatch.setattr(PutHandler, "__call__", twice)
+    with StorageNodes(tmp_path, 4, consistency="strong", scheme=scheme) as nodes:
+        s3 = S3Site(nodes.proxy())
+        bucket = s3.bucket()
+        assert s3("PUT", bucket, query={"versioning": ""}, body=ENABLED).status == 200
+        assert s3("PUT", bucket, "key", headers={"x-amz-meta-a": "b"}, body=ONE).status == 200
+        assert (s3("GET", bucket, "key").body, repeats) == (ONE, [])
