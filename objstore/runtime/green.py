@@ -1,4 +1,4 @@
-"""Green threads and native thread pools. This is the only module that imports eventlet, so that it can be replaced.
+"""Green threads and native thread pools. Only this module and its hub import eventlet, so it can be replaced.
 
 Each process has one hub (event loop), which the first wait starts. A process must not fork after that. Sockets are
 plain non-blocking sockets: the caller waits for a descriptor here and then calls recv or send itself.
@@ -14,12 +14,13 @@ from __future__ import annotations
 import collections
 import logging
 import os
+import select
 import threading
 import time
 import warnings
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Any, ClassVar, Generic, ParamSpec, TypeVar, cast
+from typing import Any, ClassVar, Generic, ParamSpec, TypeVar
 
 from objstore.runtime.concurrency.thread_wakeup import Mailbox, WakeupEvent
 
@@ -38,6 +39,8 @@ with warnings.catch_warnings():
     from eventlet.semaphore import Semaphore
     from greenlet import GreenletExit, getcurrent
 
+    from objstore.runtime.concurrency.hub import EventSources, Hub
+
 __all__ = [
     "Empty",
     "Future",
@@ -49,8 +52,10 @@ __all__ = [
     "ThreadPool",
     "TimedOut",
     "call_after",
+    "call_soon",
     "current",
     "deadline",
+    "event_sources",
     "is_in_pool",
     "label",
     "may_wait",
@@ -70,6 +75,10 @@ P = ParamSpec("P")
 T = TypeVar("T")
 Queue = LightQueue
 _log = logging.getLogger("objstore.green")
+_get_hub = eventlet.hubs.get_hub
+# A program that imports objstore may already have a hub. It keeps that one, and other threads get eventlet's.
+if not hasattr(eventlet.hubs._threadlocal, "Hub"):
+    eventlet.hubs.use_hub(Hub)
 
 
 class TimedOut(Exception):
@@ -129,9 +138,18 @@ def set_label(text: str) -> None:
 
 def call_after(seconds: float, function: Callable[[], Any]) -> Callable[[], None]:
     """Calls a non-blocking function from the hub after a delay. Returns a function that cancels the call."""
-    timer = eventlet.hubs.get_hub().schedule_call_global(seconds, function)
+    timer = _get_hub().schedule_call_global(seconds, function)
     cancel: Callable[[], None] = timer.cancel
     return cancel
+
+
+def call_soon(function: Callable[[], Any]) -> None:
+    """Works like call_after(0, function), but is cheaper because it cannot be cancelled."""
+    hub = _get_hub()
+    if type(hub) is Hub:
+        hub.soon.append(function)
+    else:
+        hub.schedule_call_global(0, function)
 
 
 class _Waiters(dict[Any, None]):
@@ -231,7 +249,7 @@ def wait_any(readable: Iterable[int], writable: Iterable[int] = (), timeout_s: f
         is_ready = _wait_watched(readable, writable, timeout_s)
         if is_ready is not None:
             return is_ready
-    hub = eventlet.hubs.get_hub()
+    hub = _get_hub()
     current = getcurrent()
     assert hub.greenlet is not current, "the hub may not wait"
 
@@ -268,7 +286,7 @@ def park() -> Any:
 
     The caller must first register itself as a waiter (runtime/concurrency/watch.py), or it is never woken.
     """
-    hub = eventlet.hubs.get_hub()
+    hub = _get_hub()
     loop = hub.greenlet
     if getcurrent().parent is loop and not loop.dead:
         # These checks equal those of the hub's switch() at a fifth of the cost. A write parks about 20 times.
@@ -291,14 +309,24 @@ def on_readable(fd: int, callback: Callable[[], None]) -> Callable[[], None]:
         except BaseException:
             _log.exception("fd=%d: a callback failed", fd)
 
-    hub = eventlet.hubs.get_hub()
+    hub = _get_hub()
     listener = hub.add(READ, fd, call, lambda *_: None, lambda: None)
     return lambda: hub.remove(listener)
 
 
+def event_sources() -> EventSources:
+    """Returns the long-lived descriptors of this thread's hub."""
+    hub = _get_hub()
+    if not hasattr(hub, "sources"):
+        hub.sources = EventSources()
+        on_readable(hub.sources.epoll.fileno(), lambda: hub.sources.dispatch(hub.sources.poll(0)))
+    sources: EventSources = hub.sources
+    return sources
+
+
 def may_wait() -> bool:
     """Returns False in a callback of the hub, and in a finalizer that the garbage collector runs there."""
-    return getcurrent() is not eventlet.hubs.get_hub().greenlet
+    return getcurrent() is not _get_hub().greenlet
 
 
 class ThreadJob(Generic[T]):
@@ -340,14 +368,15 @@ class ThreadJob(Generic[T]):
         if not self.is_done and self._abandoned is None:
             self._waiter = getcurrent()
             try:
-                eventlet.hubs.get_hub().switch()
+                park()
             finally:
                 self._waiter = None
         if self._abandoned is not None:
             raise self._abandoned
         if self.error is not None:
             raise self.error
-        return cast(T, self._value)
+        value: T = self._value
+        return value
 
     def cancel(self) -> bool:
         """Prevents the function from starting, or returns False if it has started. The caller then calls abandon()."""
@@ -382,7 +411,8 @@ class ThreadJob(Generic[T]):
             self.when_done(self)
         if self._discard is not None:
             self.discard(self._discard)
-        self._wake()
+        if self._waiter is not None:
+            self._waiter.switch()
 
     def _wake(self) -> None:
         if self._waiter is not None:
@@ -391,7 +421,7 @@ class ThreadJob(Generic[T]):
 
 def _take(items: list[T]) -> T | None:
     try:
-        return items.pop()
+        return items.pop() if items else None
     except IndexError:
         return None
 
@@ -455,8 +485,8 @@ class ThreadPool:
         self._started = 0
 
     def _submit(self, job: ThreadJob[Any]) -> None:
-        waker = _Waker.of_this_process()
         if self.busy >= self._started and self._started < self._size:
+            waker = _Waker.of_this_process()
             self._started, self._hub_thread = self._started + 1, threading.get_ident()
             threading.Thread(target=_work, args=(self._jobs, waker), daemon=True).start()
         self.busy += 1
@@ -527,13 +557,13 @@ class _Waker:
     def __init__(self) -> None:
         self._fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         self._done: collections.deque[ThreadJob[Any]] = collections.deque()
-        self.pid = os.getpid()
         self.bell = WakeupEvent()
-        eventlet.hubs.get_hub().add(READ, self._fd, self._wake, self._throw, lambda: None)
+        # Every write is an edge, so the counter is never read. It would take millennia to overflow.
+        event_sources().add(self._fd, select.EPOLLIN | select.EPOLLET, self._wake)
 
     @classmethod
     def of_this_process(cls) -> _Waker:
-        if cls._instance is None or cls._instance.pid != os.getpid():
+        if cls._instance is None:
             cls._instance = cls()
         return cls._instance
 
@@ -542,10 +572,6 @@ class _Waker:
         os.eventfd_write(self._fd, 1)
 
     def _wake(self, _: object) -> None:
-        try:
-            os.eventfd_read(self._fd)
-        except BlockingIOError:
-            return
         while self._done:
             try:
                 self._done.popleft().ended()
@@ -553,11 +579,9 @@ class _Waker:
                 raise
             except BaseException as error:
                 # If a spawned waiter ends with an error, the error is raised here, in its parent. Its Task keeps the
-                # error for join(). If it escaped this callback, the hub would drop the eventfd and break every pool.
+                # error for join().
                 _log.debug("a task ended with %r", error)
 
-    def _throw(self, *_: object) -> None:
-        _log.error("the thread pool's eventfd was closed unexpectedly")
 
-
+os.register_at_fork(after_in_child=lambda: setattr(_Waker, "_instance", None))
 monotonic = time.monotonic

@@ -56,23 +56,22 @@ class _IdleClock:
 
         self._started_s, self._idle_s, self._hub_thread = real_monotonic(), 0.0, threading.get_ident()
         hub = eventlet.hubs.get_hub()
-        hub.do_poll = lambda seconds: self._poll(hub, seconds)
+        hub.poll_sources = lambda seconds: self._poll(hub.sources.poll, seconds)
 
     def note_job(self, job):
         """Records a job that was passed to a native thread."""
         if self.blocks:
             self._jobs.append(job)
 
-    def _poll(self, hub, seconds):
+    def _poll(self, poll, seconds):
         """Replaces the hub's wait for events."""
-        poll = type(hub).do_poll
         if not self.blocks or not seconds:
-            return poll(hub, seconds)
+            return poll(seconds)
         seconds = min(seconds, _STEP_S)
-        if (events := poll(hub, seconds)) or (self._has_jobs() and _is_a_thread_working()):
+        if (events := poll(seconds)) or (self._has_jobs() and _is_a_thread_working()):
             return events
         # A thread may have finished since the first poll.
-        if not (events := poll(hub, 0)):
+        if not (events := poll(0)):
             self._count_idle(seconds)
         return events
 

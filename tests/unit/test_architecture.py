@@ -25,6 +25,8 @@ LAYERS = (
 )
 LEVEL = {package: level for level, packages in enumerate(LAYERS) for package in packages}
 
+# A module that counts as a part of another one in FENCED.
+PARTS = {"runtime/concurrency/hub.py": "runtime/green.py"}
 # A library, or a module of the standard library that differs between versions, and the one module that may import it.
 FENCED = {
     "eventlet": "runtime/green.py",
@@ -90,7 +92,7 @@ def test_fenced_libraries_have_one_importer():
         f"{relative(path)} imports {name}; only {owner} may"
         for path in MODULES
         for name in imports(path)
-        if (owner := FENCED.get(name.split(".")[0])) not in (None, relative(path))
+        if (owner := FENCED.get(name.split(".")[0])) not in (None, PARTS.get(relative(path), relative(path)))
     ]
     assert violations == []
 

@@ -1,8 +1,8 @@
 """Cheap readiness waits for long-lived sockets, with one epoll registration per socket and no timer per wait.
 
 eventlet's trampoline costs a listener, two epoll_ctl calls and a timer for every wait. A Watch registers its socket
-once, edge-triggered, with a private epoll that the hub sees as one readable descriptor. A wait only records the waiter
-and its deadline. One sweep per hub, scheduled for the earliest deadline, wakes the waiters that have timed out.
+once, edge-triggered, with the hub's own epoll (hub.py). A wait only records the waiter and its deadline. One sweep per
+hub, scheduled for the earliest deadline, wakes the waiters that have timed out.
 
 Because of edge triggering, the caller must try the operation first, wait only if it would block, and then try again. A
 wakeup may be spurious: an edge that arrives without a waiter is remembered, and ends the next wait immediately.
@@ -16,7 +16,7 @@ import os
 import select
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from select import epoll, poll  # Taken now: green.patch_sockets() removes them from the module.
+from select import poll  # Taken now: green.patch_sockets() removes it from the module.
 from typing import Protocol
 
 from objstore.runtime import green
@@ -27,7 +27,7 @@ __all__ = ["Watch", "compact", "wait_any_readable"]
 SWEEP_S = 0.1
 """The resolution of deadlines."""
 
-_EVENTS_AT_ONCE = 512
+_WATCHED_EVENTS = select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET
 _HANG_UP_EVENTS = select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
 _READ_EVENTS = select.EPOLLIN | select.EPOLLRDHUP | select.EPOLLHUP | select.EPOLLERR
 _WRITE_EVENTS = select.EPOLLOUT | select.EPOLLHUP | select.EPOLLERR
@@ -123,6 +123,27 @@ class Watch:
         if deadline < self._reactor.next_sweep:
             self._reactor.sweep_at(deadline)
 
+    def _handle(self, events: int) -> None:
+        """Wakes the waiters for the events that the hub has received."""
+        if events & _HANG_UP_EVENTS:
+            self.has_hung_up = True
+        if events & _READ_EVENTS:
+            reader = self.reader
+            if reader is None:
+                self.is_readable = True
+            else:
+                self.reader = None
+                self.read_deadline = _NEVER
+                self._reactor.wake(reader)
+        if events & _WRITE_EVENTS:
+            writer = self.writer
+            if writer is None:
+                self.is_writable = True
+            else:
+                self.writer = None
+                self.write_deadline = _NEVER
+                self._reactor.wake(writer)
+
     def forget_reader(self) -> None:
         """Cancels when_readable()."""
         self.reader = None
@@ -207,68 +228,42 @@ class _ThreadState(threading.local):
 
 
 _thread_state = _ThreadState()
+os.register_at_fork(after_in_child=lambda: setattr(_thread_state, "reactor", None))
 
 
 class _Reactor:
-    """The epoll of one hub, and the single sweep over all deadlines."""
+    """The watches of one hub, and the single sweep over all deadlines."""
 
     def __init__(self) -> None:
-        self.pid = os.getpid()
         self.next_sweep = _NEVER
         self._cancel_sweep: Callable[[], None] | None = None
         self._watches: dict[int, Watch] = {}
         self.signals: set[ManualWatch] = set()
         """The manual watches that have had a waiter since the last sweep."""
-        self._epoll = epoll()
-        green.on_readable(self._epoll.fileno(), self._dispatch)
+        self._sources = green.event_sources()
 
     @classmethod
     def of_this_hub(cls) -> _Reactor:
         instance = _thread_state.reactor
-        if instance is None or instance.pid != os.getpid():
+        if instance is None:
             instance = _thread_state.reactor = cls()
         return instance
 
     def add(self, watch: Watch) -> None:
-        self._epoll.register(watch.fd, select.EPOLLIN | select.EPOLLOUT | select.EPOLLRDHUP | select.EPOLLET)
+        self._sources.add(watch.fd, _WATCHED_EVENTS, watch._handle)
         self._watches[watch.fd] = watch
 
     def remove(self, watch: Watch) -> None:
         if self._watches.get(watch.fd) is watch:
             del self._watches[watch.fd]
-            self._epoll.unregister(watch.fd)
+            self._sources.remove(watch.fd)
 
     def compact(self) -> None:
-        self._watches = dict(self._watches)
-
-    def _dispatch(self) -> None:
-        watches = self._watches
-        for fd, events in self._epoll.poll(0, _EVENTS_AT_ONCE):
-            watch = watches.get(fd)
-            if watch is None:
-                continue
-            if events & _HANG_UP_EVENTS:
-                watch.has_hung_up = True
-            if events & _READ_EVENTS:
-                reader = watch.reader
-                if reader is None:
-                    watch.is_readable = True
-                else:
-                    watch.reader = None
-                    watch.read_deadline = _NEVER
-                    self.wake(reader)
-            if events & _WRITE_EVENTS:
-                writer = watch.writer
-                if writer is None:
-                    watch.is_writable = True
-                else:
-                    watch.writer = None
-                    watch.write_deadline = _NEVER
-                    self.wake(writer)
+        self._watches, self._sources.handlers = dict(self._watches), dict(self._sources.handlers)
 
     def wake(self, waiter: Waiter) -> None:
-        # An exception that ends a green thread is raised here, in the hub. It must not escape: the hub would drop the
-        # listener, which all watches share. GreenletExit and eventlet's Timeout are not subclasses of Exception.
+        # An exception that ends a green thread is raised here, in the hub. It must not escape, because other waiters
+        # would miss their edges. GreenletExit and eventlet's Timeout are not subclasses of Exception.
         try:
             waiter.switch()
         except (KeyboardInterrupt, SystemExit):
