@@ -198,6 +198,9 @@ class WriteQuorum:
 
     def final(self) -> int:
         """Returns the status when no more responses will arrive: the decided status, or 503."""
+        first = self._slots[0] if self.success_count >= self.quorum else 0
+        if first and self._slots.count(first) == len(self._slots):
+            return first  # All replicas have succeeded alike.
         decided = self._decided()
         return HTTPStatus.SERVICE_UNAVAILABLE if decided is None else decided
 

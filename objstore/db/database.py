@@ -226,13 +226,13 @@ class Database:
             shared.logger.error("path=%r records=%d: unreadable pending rows skipped", handle.path, skipped)
         return value
 
-    def append(self, records: Sequence[bytes]) -> None:
+    def append(self, records: Sequence[bytes], *, is_batch: bool = False) -> None:
         """Appends rows, encoded by object_record() or container_record(), and returns when they are durable.
 
-        Raises NotFound if there is no database, LockTimeout or InsufficientStorage.
+        For is_batch, see AppendGroups. Raises NotFound if there is no database, LockTimeout or InsufficientStorage.
         """
         with disk_errors(self.location.device):
-            self.shared.appends.append(self, records)
+            self.shared.appends.append(self, records, is_batch=is_batch)
 
     def flush(self, timeout_s: float = LOCK_TIMEOUT_S) -> None:
         """Merges the pending rows."""

@@ -11,7 +11,6 @@ See doc/formats/names.md and doc/formats/databases.md.
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from objstore.core.hashing import suffix_of
@@ -52,8 +51,10 @@ class Location:
         While a partition is idle, daemons check only its token. If the token cannot be advanced, a scrub finds the
         change.
         """
-        with suppress(OSError):
+        try:
             os.utime(f"{self.device_path}/{self.datadir}/{self.partition}")
+        except OSError:
+            return
 
     @property
     def new_path(self) -> str:

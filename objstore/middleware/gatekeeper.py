@@ -21,6 +21,7 @@ from typing import Any
 from objstore.config.boot import settings_for
 from objstore.config.settings import Settings, boolean, reads, setting
 from objstore.core.http.headers import is_true
+from objstore.core.memo import by_name
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.response import page
@@ -63,7 +64,7 @@ def is_private(name: str) -> bool:
     return _PRIVATE.match(name.lower()) is not None
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _is_private_key(key: str) -> bool:
     return key.startswith("HTTP_X_") and is_private(key[5:].replace("_", "-"))
 

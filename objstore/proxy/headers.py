@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 
 from objstore.authz.identity import IDENTITY_HEADERS
 from objstore.core.http.headers import LATER, environ_key, header_name, title
+from objstore.core.memo import by_name
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
 from objstore.wire.consistency.lease import LEASED
 from objstore.wire.consistency.times import DIGEST, PRIMARIES, STALE
@@ -47,7 +47,7 @@ _OWNER_KEYS = frozenset(
 _AGENT_NAME = "proxy-server"
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _sent_name(key: str) -> str:
     """Returns the header name for an environ key that is forwarded to object servers, and "" for any other key."""
     if not key.startswith("HTTP_") and key != "CONTENT_TYPE":

@@ -14,7 +14,6 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from functools import lru_cache
 from typing import Any, Protocol
 
 from objstore.authz.reasons import PolicyRefusal
@@ -24,6 +23,7 @@ from objstore.core.encryption import EncryptionRefused
 from objstore.core.errors import BadRequest, BodyTooLarge, DomainError
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
+from objstore.core.memo import by_name
 from objstore.core.names import wsgi_of
 from objstore.core.object_lock import LockRefused
 from objstore.core.quota import CONTAINER_QUOTA, QuotaExceeded, quota_message
@@ -349,7 +349,7 @@ class S3Call:
         return S3Error("MethodNotAllowed", "This version is a delete marker.", fields, headers | {"allow": "DELETE"})
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _is_not_forwarded(key: str) -> bool:
     return key == keys.PATH or (key.startswith("HTTP_") and key not in _FORWARDED)
 

@@ -17,6 +17,7 @@ from objstore.authz.access_keys import AccessKeys, CombinedAccessKeys, is_signed
 from objstore.config.boot import settings_for
 from objstore.config.settings import reads
 from objstore.core.http.headers import NO_ROUTE, lowered, title
+from objstore.core.memo import by_name
 from objstore.http.status import status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi import environ as keys
@@ -197,7 +198,7 @@ def _anonymous_bucket(environ: Environ, bucket_of_host: str | None) -> str | Non
     return first if is_bucket_name(first) and not is_reserved(first) else None
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _shown_name(name: str) -> str:
     """Returns the name of a response header as AWS spells it. Some clients compare names case-sensitively."""
     name = lowered(name)

@@ -24,6 +24,7 @@ from __future__ import annotations
 import json
 import struct
 from collections.abc import Iterable, Mapping, Sequence
+from json.encoder import c_make_encoder, encode_basestring_ascii  # type: ignore[attr-defined]
 from typing import Any
 
 METHOD = "WRITES"
@@ -36,7 +37,8 @@ Result = tuple[int, int, Mapping[str, str]]
 """The id of a record, its status and its response headers."""
 
 _LENGTHS = struct.Struct("<II")
-to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+# JSONEncoder.encode() builds this encoder for every call, which takes longer than encoding a record.
+_encode = c_make_encoder(None, json.JSONEncoder().default, encode_basestring_ascii, None, ":", ",", False, False, False)
 _from_json = json.JSONDecoder().raw_decode
 
 
@@ -44,12 +46,16 @@ class BadFrame(Exception):
     """A frame is too long or malformed. The connection cannot continue."""
 
 
+def to_json(value: object) -> str:
+    return "".join(_encode(value, 0))
+
+
 def record_item(record_id: int, body_bytes: int, fields_json: str) -> str:
     return f"[{record_id},{body_bytes},{fields_json}]"
 
 
 def lane_item(lane: str, record_items: Iterable[str]) -> str:
-    return f"[{to_json(lane)},[{','.join(record_items)}]]"
+    return f"[{encode_basestring_ascii(lane)},[{','.join(record_items)}]]"
 
 
 def request_frame(confirmed: Iterable[int], lane_items: Iterable[str], bodies: Sequence[bytes]) -> bytes:

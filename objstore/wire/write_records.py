@@ -20,10 +20,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 from objstore.core.http.headers import environ_key, header_name
+from objstore.core.memo import by_name
 from objstore.core.names import BackendPath, backend_path
 from objstore.core.timestamp import Timestamp
 from objstore.wire.consistency.promise import WriteOrder
@@ -104,7 +104,7 @@ def record_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str] | None:
     return found
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _carried_name(name: str) -> str | None:
     """Returns a header's name in a record, "" if records leave it out, and None if they cannot carry it."""
     name = header_name(environ_key(name))

@@ -8,7 +8,7 @@ redirected to the shard. See doc/formats/servers.md.
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
+from functools import lru_cache
 from typing import Any
 
 from objstore.container.handlers.put import NO_CONTAINER
@@ -58,23 +58,31 @@ def commit_records(service: ContainerService, lane: str, records: list[ReceivedR
 
     It declines a malformed row, and all rows if they cannot be stored. An object server then sends them by HTTP.
     """
-    rows = {}
+    node, rows, needs_space = service.node, {}, False
     for record in records:
-        with suppress(TypeError, ValueError):
+        try:
             row = object_row(tuple(record.fields))
-            if row.name and row.size >= 0 and service.node.policies.by_index(row.storage_policy_index) is not None:
-                rows[record] = row
+        except (TypeError, ValueError):
+            continue
+        if row.name and row.size >= 0 and node.policies.by_index(row.storage_policy_index) is not None:
+            rows[record] = row
+            needs_space |= not row.deleted
     try:
-        path = backend_path(lane, 4, 4)
+        path = _path_of_lane(lane)
         broker = service.broker(path)
-        if not all(row.deleted for row in rows.values()):
-            service.node.check_free_space_for(broker.database)
+        if needs_space:
+            node.check_free_space_for(broker.database)
         broker.add_many(list(rows.values()))
     except (DomainError, OSError):
         return
     service.note_change(path, broker)
     for record, row in rows.items():
         record.method, record.status = "DELETE" if row.deleted else "PUT", HTTPStatus.CREATED
+
+
+@lru_cache(maxsize=256)
+def _path_of_lane(lane: str) -> BackendPath:
+    return backend_path(lane, 4, 4)
 
 
 def json_list(request: Request) -> list[Any]:

@@ -343,7 +343,7 @@ class ContainerBroker:
     def add_many(self, rows: Sequence[ObjectRow]) -> None:
         """Adds several rows like add(), with one sync for all of them."""
         if rows:
-            self.database.append([records.object_record(row) for row in rows])
+            self.database.append([records.object_record(row) for row in rows], is_batch=True)
         elif not self.exists:
             self.database.append([])
 

@@ -32,13 +32,17 @@ class AppendGroups(Generic[Key]):
         self._write = write
         self._queues: dict[Key, list[_Waiter]] = {}
 
-    def append(self, key: Key, records: Sequence[bytes]) -> None:
-        """Returns when the records are durable. Raises the exception of write()."""
+    def append(self, key: Key, records: Sequence[bytes], *, is_batch: bool = False) -> None:
+        """Returns when the records are durable. Raises the exception of write().
+
+        is_batch: The caller has already gathered the concurrent rows, so it does not yield for more.
+        """
         queue = self._queues.get(key)
         if queue is None:
             queue = self._queues[key] = []
             try:
-                sleep(0)
+                if not is_batch:
+                    sleep(0)
             except BaseException:
                 self._hand_over(key, queue)
                 raise

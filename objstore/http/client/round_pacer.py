@@ -62,7 +62,7 @@ class RoundPacer:
         if not self._awaited:
             self._cancel_timer()
             self._is_starting = True
-            green.call_after(0, self._gather)
+            green.call_soon(self._gather)
         elif self._cancel_limit is None:
             self._cancel_limit = green.call_after(max(0.0, self._limit_s - green.monotonic()), self._stop_waiting)
 
@@ -79,7 +79,7 @@ class RoundPacer:
     def _gather(self, iterations: int = 0) -> None:
         if self._has_news and iterations < _GATHERING_MAX:
             self._has_news = False
-            green.call_after(0, lambda: self._gather(iterations + 1))
+            green.call_soon(lambda: self._gather(iterations + 1))
             return
         due, self._due, self._is_starting = self._due, {}, False
         for source in due:

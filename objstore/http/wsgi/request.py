@@ -12,6 +12,7 @@ from urllib.parse import parse_qsl
 
 from objstore.core.errors import BadRequest, InvalidTimestamp
 from objstore.core.http.headers import environ_key, header_name
+from objstore.core.memo import by_name
 from objstore.core.names import BackendPath, backend_path
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
@@ -100,4 +101,4 @@ _UNPREFIXED = ("CONTENT_TYPE", "CONTENT_LENGTH")
 def _is_header_with(prefix: str) -> Callable[[str], bool]:
     """Returns a test of environ keys. It caches its results, because most keys recur in every request."""
     key_prefix = environ_key(prefix) if prefix else "HTTP_"
-    return lru_cache(maxsize=1024)(lambda key: key.startswith(key_prefix) or (not prefix and key in _UNPREFIXED))
+    return by_name(lambda key: key.startswith(key_prefix) or (not prefix and key in _UNPREFIXED))

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any
 
 from objstore.core.errors import BodyTooLarge, ClientDisconnected, DomainError
 from objstore.core.http.headers import environ_key, lowered
+from objstore.core.memo import by_name
 from objstore.core.names import quoted, text_of
 from objstore.http.body import BodySink
 from objstore.http.wsgi import environ as keys
@@ -176,7 +176,7 @@ def child_environ(
     return environ
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _is_not_inherited(key: str) -> bool:
     return key in _NOT_INHERITED or (key.startswith("HTTP_") and key not in _INHERITED_HEADERS)
 

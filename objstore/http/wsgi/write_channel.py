@@ -14,7 +14,6 @@ from objstore.http.status import HTTPStatus, status_line
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.wsgi.environ import Recorder
 from objstore.runtime import green
-from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.wire.write_batches import DECLINED, BadFrame, FrameScanner, response_frame
 
 QUEUED_MAX = 1024
@@ -61,7 +60,8 @@ class Lanes:
         self._commit = commit
         self._logger = logger
         self._queues: dict[str, list[ReceivedRecord]] = {}
-        self._idle: dict[str, ManualWatch] = {}
+        self._idle: dict[str, Any] = {}
+        self._has_idle_timer = False
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(())
@@ -74,7 +74,7 @@ class Lanes:
         elif len(queue) < QUEUED_MAX:
             queue += records
             if (idle := self._idle.pop(lane, None)) is not None:
-                green.call_after(0, idle.notify)
+                green.call_soon(idle.switch)
         else:
             _respond(records)
 
@@ -96,9 +96,17 @@ class Lanes:
     def _wait_for_records(self, lane: str) -> list[ReceivedRecord]:
         """Keeps the lane's green thread for a moment, because a new one has to map and unmap memory."""
         if len(self._idle) < _IDLE_LANES_MAX:
-            watch = self._idle[lane] = ManualWatch()
-            wait_any_readable((watch,), green.monotonic() + _IDLE_S)
+            self._idle[lane] = green.current()
+            if not self._has_idle_timer:
+                self._has_idle_timer = True
+                green.call_after(_IDLE_S, self._end_idle_threads)
+            green.park()
         return self._queues[lane]
+
+    def _end_idle_threads(self) -> None:
+        self._has_idle_timer = False
+        while self._idle:
+            self._idle.popitem()[1].switch()
 
 
 def _respond(records: list[ReceivedRecord]) -> None:

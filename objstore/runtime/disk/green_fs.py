@@ -10,8 +10,10 @@ import os
 import threading
 import time
 import weakref
-from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from collections import deque
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
 
 from objstore.core.errors import LockTimeout
 from objstore.runtime import green
@@ -19,11 +21,15 @@ from objstore.runtime.disk.fs import Fs
 from objstore.runtime.disk.sync import sync_all
 from objstore.runtime.host.kernel import read_cached
 
+_QUEUES_KEPT = 64
+"""The number of in-process locks that outlive their use, because the same paths are soon locked again."""
+
 
 class GreenFs(Fs):
     def __init__(self) -> None:
         super().__init__(_pause)
-        self._queues: weakref.WeakValueDictionary[str, _Queue] = weakref.WeakValueDictionary()
+        self._queues: weakref.WeakValueDictionary[str, threading.Lock] = weakref.WeakValueDictionary()
+        self._recent_queues: deque[threading.Lock] = deque(maxlen=_QUEUES_KEPT)
         self._queues_lock = threading.Lock()
 
     def read_at(self, fd: int, count: int, offset: int) -> bytes:
@@ -73,33 +79,41 @@ class GreenFs(Fs):
 
     def lock(self, path: str, timeout_s: float) -> AbstractContextManager[None]:
         lock = super().lock(path, timeout_s)
-        return self._queued(lock, path, timeout_s) if green.is_in_pool() else lock
-
-    @contextmanager
-    def _queued(self, lock: AbstractContextManager[None], path: str, timeout_s: float) -> Iterator[None]:
-        """Queues this process's threads for a lock, so that they do not poll for a file lock that one of them holds."""
+        if not green.is_in_pool():
+            return lock
         with self._queues_lock:
             queue = self._queues.get(path)
             if queue is None:
-                queue = self._queues[path] = _Queue()
-        if not queue.lock.acquire(blocking=False):
+                queue = self._queues[path] = threading.Lock()
+                self._recent_queues.append(queue)
+        return _QueuedLock(queue, lock, path, timeout_s)
+
+
+@dataclass(slots=True)
+class _QueuedLock:
+    """Queues this process's threads for a lock, so that they do not poll for a file lock that one of them holds."""
+
+    queue: threading.Lock
+    file_lock: AbstractContextManager[None]
+    path: str
+    timeout_s: float
+
+    def __enter__(self) -> None:
+        if not self.queue.acquire(False):
             green.release_hub()
-            if not queue.lock.acquire(timeout=timeout_s):
-                raise LockTimeout(path, timeout_s)
+            if not self.queue.acquire(timeout=self.timeout_s):
+                raise LockTimeout(self.path, self.timeout_s)
         try:
-            with lock:
-                yield
+            self.file_lock.__enter__()
+        except BaseException:
+            self.queue.release()
+            raise
+
+    def __exit__(self, *_: object) -> None:
+        try:
+            self.file_lock.__exit__(None, None, None)
         finally:
-            queue.lock.release()
-
-
-class _Queue:
-    """The in-process lock of one path. It exists only while a thread holds it or waits for it."""
-
-    __slots__ = ("lock", "__weakref__")
-
-    def __init__(self) -> None:
-        self.lock = threading.Lock()
+            self.queue.release()
 
 
 def _pause(seconds: float) -> None:

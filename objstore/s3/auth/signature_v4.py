@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from objstore.core.http.headers import UNDERSCORE, environ_key
+from objstore.core.memo import by_name
 from objstore.core.names import wsgi_of
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.query import Query, merged_keys, query_of, signed_name
@@ -226,7 +227,7 @@ def _keys_of(names: tuple[str, ...]) -> Mapping[str, str]:
     return {environ_key(name.replace("_", UNDERSCORE)): name for name in names}
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _must_be_signed(key: str) -> bool:
     return key.startswith(_PREFIX) and key not in _FREE_HEADERS
 

@@ -11,10 +11,10 @@ from base64 import b64decode, b64encode
 from binascii import Error as NotBase64
 from collections.abc import Mapping, MutableMapping
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any
 
 from objstore.core.http.headers import BODY_CHECKSUM, environ_key, header_name
+from objstore.core.memo import by_name
 from objstore.core.row_etag import split
 from objstore.runtime.checksum import Hasher as Hasher
 from objstore.runtime.checksum import hasher as hasher
@@ -99,7 +99,7 @@ def check_names(environ: Mapping[str, Any]) -> None:
             raise S3Error("InvalidRequest", message)
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _is_unknown_checksum(key: str) -> bool:
     return key.startswith(_KEY_PREFIX) and key not in _KNOWN_KEYS
 

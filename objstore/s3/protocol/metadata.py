@@ -7,11 +7,11 @@ Values are WSGI strings.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any
 
 from objstore.core.encryption import ENCRYPTION
 from objstore.core.http.headers import UNDERSCORE, environ_key
+from objstore.core.memo import by_name
 from objstore.s3.protocol import storage_classes
 from objstore.s3.protocol.errors import S3Error
 
@@ -77,7 +77,7 @@ def stored_headers(environ: Mapping[str, Any]) -> dict[str, str]:
     return found
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _is_stored(key: str) -> bool:
     return key.startswith(_S3) or key in _PLAIN
 
@@ -115,7 +115,7 @@ def s3_response_headers(headers: Mapping[str, str]) -> dict[str, str]:
     return {_shown_name(name): headers[name] for name in filter(_shown_name, headers)}
 
 
-@lru_cache(maxsize=4096)
+@by_name
 def _shown_name(name: str) -> str:
     """Returns the S3 name of a header, or '' if the header is not shown."""
     if name.startswith(_META):
