@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
 from functools import cache
 from typing import NamedTuple
 
@@ -15,13 +14,13 @@ from objstore.runtime.checksum import EMPTY, combined, crc32c
 
 
 class EncodedFragment(NamedTuple):
-    """A fragment in pieces, which saves copies of the payload. The pieces may be views of the segment."""
+    """A fragment in two pieces, which saves a copy. The payload may be a view of the segment."""
 
     header: bytes
-    payload: Sequence[memoryview]
+    payload: memoryview
 
     def __bytes__(self) -> bytes:
-        return b"".join((self.header, *self.payload))
+        return self.header + self.payload
 
 
 class Encoder:
@@ -52,7 +51,7 @@ class Encoder:
         self.size += len(segment)
         fragments, crcs = _sealed(self._scheme, segment, number, self._md5.digest())
         self.archive_crcs = [
-            combined("crc32c", crc32c(header, before), crc, sum(map(len, payload)))
+            combined("crc32c", crc32c(header, before), crc, len(payload))
             for before, (header, payload), crc in zip(self.archive_crcs, fragments, crcs, strict=True)
         ]
         return fragments
@@ -80,7 +79,7 @@ def _sealed(scheme: ErasureScheme, segment: Buffer, number: int, md5: bytes) -> 
     crcs = [*map(crc32c, payloads)]
     identity = write_identity(md5, crcs[: scheme.data_fragments])
     return [
-        EncodedFragment(sealed_header(header, identity, number, crc), (payload,))
+        EncodedFragment(sealed_header(header, identity, number, crc), payload)
         for header, payload, crc in zip(headers, payloads, crcs, strict=True)
     ], crcs
 

@@ -88,11 +88,11 @@ class FragmentUpload(StreamedUpload):
     def _send(self, sinks: UploadSinks, fragments: Sequence[EncodedFragment], *, is_chunked: bool) -> None:
         def pieces(sink: UploadSink) -> Sequence[Piece]:
             header, payload = fragments[_index_of(sink)]
-            head = chunk_head(len(header) + sum(map(len, payload))) if is_chunked else b""
-            before, last = self._withheld[sink] + head + header, payload[-1]
-            self._withheld[sink] = bytes(last[-_WITHHELD_BYTES:]) + _CRLF * is_chunked
-            sent = last[:-_WITHHELD_BYTES]
-            return [before, *payload[:-1], sent] if sent else [before, *payload[:-1]]
+            head = chunk_head(len(header) + len(payload)) if is_chunked else b""
+            before = self._withheld[sink] + head + header
+            self._withheld[sink] = bytes(payload[-_WITHHELD_BYTES:]) + _CRLF * is_chunked
+            sent = payload[:-_WITHHELD_BYTES]
+            return [before, sent] if sent else [before]
 
         sinks.push(pieces)
 
