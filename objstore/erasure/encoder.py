@@ -30,9 +30,11 @@ class Encoder:
     archive_crcs: The CRC32C of each archive so far, by index.
     """
 
-    __slots__ = ("_md5", "_scheme", "archive_crcs", "size")
+    __slots__ = ("_md5", "_parity", "_scheme", "archive_crcs", "size")
 
-    def __init__(self, scheme: ErasureScheme) -> None:
+    def __init__(self, scheme: ErasureScheme, *, reuses_parity: bool = False) -> None:
+        """With reuses_parity, the fragments of a segment are valid only until the next one is encoded."""
+        self._parity = bytearray() if reuses_parity else None
         self._scheme = scheme
         self._md5 = hashlib.md5(usedforsecurity=False)
         self.size = 0
@@ -49,7 +51,7 @@ class Encoder:
         assert rest == 0 and 0 < len(segment) <= self._scheme.segment_size
         self._md5.update(segment)
         self.size += len(segment)
-        fragments, crcs = _sealed(self._scheme, segment, number, self._md5.digest())
+        fragments, crcs = _sealed(self._scheme, segment, number, self._md5.digest(), self._parity)
         self.archive_crcs = [
             combined("crc32c", crc32c(header, before), crc, len(payload))
             for before, (header, payload), crc in zip(self.archive_crcs, fragments, crcs, strict=True)
@@ -68,11 +70,13 @@ def encode_whole(scheme: ErasureScheme, body: bytes, etag: str) -> list[bytes]:
     return [b"".join(map(bytes, archive)) for archive in zip(*segments, strict=True)]
 
 
-def _sealed(scheme: ErasureScheme, segment: Buffer, number: int, md5: bytes) -> tuple[list[EncodedFragment], list[int]]:
+def _sealed(
+    scheme: ErasureScheme, segment: Buffer, number: int, md5: bytes, parity: bytearray | None = None
+) -> tuple[list[EncodedFragment], list[int]]:
     """Returns the fragments of a segment and the CRC32Cs of their payloads."""
     view = memoryview(segment)
     if len(view) == scheme.segment_size and not view.readonly and (coder := parity_coder_of(scheme)):
-        headers, payloads = _full_headers(scheme), coder.payloads(view)
+        headers, payloads = _full_headers(scheme), coder.payloads(view, parity)
     else:
         headers = driver_of(scheme).encode(bytes(segment))
         payloads = [memoryview(fragment)[HEADER_BYTES:] for fragment in headers]

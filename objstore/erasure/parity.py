@@ -35,14 +35,19 @@ class ParityCoder:
         library.ec_init_tables(count, self._parity_count, coefficients, self._tables)
         self._encode = library.ec_encode_data
 
-    def payloads(self, segment: memoryview) -> list[memoryview]:
+    def payloads(self, segment: memoryview, buffer: bytearray | None = None) -> list[memoryview]:
         """Returns the payloads of all fragments, by index. Those of the data fragments are views of the segment.
 
         segment: A writable buffer, which is not changed. Its size must be a multiple of the number of data fragments.
+        buffer: Receives the parity. It must be empty, or have served a segment of the same size.
         """
         size, rest = divmod(len(segment), self._data_count)
         assert size and not rest
-        parity = memoryview(bytearray(size * self._parity_count))
+        buffer = bytearray() if buffer is None else buffer
+        if not buffer:
+            buffer += bytes(size * self._parity_count)
+        assert len(buffer) == size * self._parity_count
+        parity = memoryview(buffer)
         sources, targets = _pointers(segment, size), _pointers(parity, size)
         self._encode(size, self._data_count, self._parity_count, self._tables, sources, targets)
         return [whole[start : start + size] for whole in (segment, parity) for start in range(0, len(whole), size)]

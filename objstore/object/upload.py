@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import mmap
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from types import TracebackType
@@ -176,6 +176,15 @@ class UploadReceiver:
                     self._stream(source, block, spare)
         if self._length is not None and self._received < self._length:
             raise ClientDisconnected(f"received {self._received} of {self._length} bytes")
+
+    def copy_blocks(self, blocks: Iterable[memoryview]) -> None:
+        """Works like copy(), for a body that is already in page-aligned blocks. Each is written before the next."""
+        self._deadline = self._clock.monotonic() + self._timeout_s
+        self._writer = self._run(self._engine.create, self._address, self._length).__enter__()
+        for block in blocks:
+            self._count(len(block))
+            if block:
+                self._run_to_its_end(self._address.device, self._write_block, self._writer, block)
 
     def _keep(self, whole: bytes) -> None:
         """Keeps a body that is shorter than one block in memory."""

@@ -26,6 +26,9 @@ class UploadSink:
 
     __slots__ = ("exchange", "offers", "_backlog", "_progress_s")
 
+    frames_object = False
+    """Whether the sink itself sends what precedes the object and what ends its chunk (shared_sink.py)."""
+
     def __init__(self, exchange: BackendExchange, offers: UploadCapabilities) -> None:
         self.exchange = exchange
         self.offers = offers
@@ -35,6 +38,11 @@ class UploadSink:
     @property
     def is_idle(self) -> bool:
         return not self._backlog
+
+    @property
+    def awaits_response(self) -> bool:
+        """Whether a sink that is not idle waits for its socket to become readable rather than writable."""
+        return False
 
     @property
     def stalled_since_s(self) -> float:
@@ -53,6 +61,9 @@ class UploadSink:
                 return
             self._progress_s = green.monotonic()
             self._consume(sent)
+
+    def release(self) -> None:
+        """Frees what the sink holds besides its connection."""
 
     def _consume(self, sent: int) -> None:
         while sent:
@@ -107,7 +118,9 @@ class UploadSinks:
         while waiting and self.is_enough:
             limit_s = self._stall_s if len(self.live) > self._indispensable else self._timeout_s
             wait_s = max(0.0, min(sink.stalled_since_s for sink in waiting) + limit_s - green.monotonic())
-            green.wait_any((), [sink.exchange.connection.fd for sink in waiting], wait_s)
+            readers = [sink.exchange.connection.fd for sink in waiting if sink.awaits_response]
+            writers = [sink.exchange.connection.fd for sink in waiting if not sink.awaits_response]
+            green.wait_any(readers, writers, wait_s)
             waiting = self._advance(waiting)
             self._drop_stalled(waiting, limit_s)
             waiting = [sink for sink in waiting if sink in self.live]
@@ -126,6 +139,7 @@ class UploadSinks:
     def close(self) -> None:
         """Abandons the upload. The servers see it end early and keep nothing."""
         for sink in self.live:
+            sink.release()
             sink.exchange.discard()
         self.live.clear()
 
@@ -152,5 +166,6 @@ class UploadSinks:
 
     def _lose(self, sink: UploadSink, error: PeerError) -> None:
         self.live.remove(sink)
+        sink.release()
         sink.exchange.fail(error)
         self._on_lost(sink, error)

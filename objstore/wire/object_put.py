@@ -36,7 +36,7 @@ Continue, and values that are known only at the end follow the body as footers:
 With two phases, the last line is an open --<boundary>, which ends the chunked body. A second 100 Continue reports that
 all data is on disk, and a second chunked body with X-Document: put commit makes the object visible.
 
-Lines end with CRLF. The CRLF before a boundary belongs to the boundary.
+Lines end with CRLF. The CRLF before a boundary belongs to the boundary. shared_upload.py describes another extension.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ from typing import NamedTuple, Protocol
 from objstore.core.errors import BadRequest, ClientDisconnected
 from objstore.core.http.headers import is_true
 from objstore.wire.header_values import Header
+from objstore.wire.shared_upload import SHARED_MEMORY
 
 SAME_WRITE = "x-objstore-same-write"
 """Marks a 409 whose cause is a copy of the same PUT, which was repeated or overtaken by replication."""
@@ -57,6 +58,7 @@ TIMESTAMP_FOOTER = "X-Objstore-Timestamp"
 MAX_HEAD_BYTES = 4096
 MAX_FOOTER_BYTES = 1 << 18
 _PIECE_BYTES = 65536
+_PROGRESS_DIGITS_MAX = 19
 _CRLF = b"\r\n"
 
 
@@ -196,6 +198,21 @@ class FramedBody:
         block = bytearray(min(size, _PIECE_BYTES))
         return bytes(block[: self.readinto(memoryview(block))])
 
+    def accepts_shared_memory(self) -> bool:
+        """Reads the beginning, and returns whether lines of progress take the place of the object."""
+        return is_true(self._begin().get(SHARED_MEMORY))
+
+    def read_progress(self) -> int:
+        """Reads the number of bytes that the sender has written to shared memory so far."""
+        line = self._take_line() or b""
+        if not line.isdigit() or len(line) > _PROGRESS_DIGITS_MAX:
+            raise BadRequest("a line of progress is not a number of bytes")
+        return int(line)
+
+    def end_shared_object(self) -> None:
+        """Proceeds to the footers after the last line of progress."""
+        self._expect_delimiter()
+
     def _count(self, view: memoryview, remaining: int) -> int:
         """Reads from an object of known length, directly into `view`."""
         if remaining == 0:
@@ -279,14 +296,14 @@ class FramedBody:
             if len(self._buffer) > MAX_FOOTER_BYTES:
                 raise BadFooters("too much data follows the footers")
 
-    def _begin(self) -> None:
+    def _begin(self) -> dict[str, str]:
         self._is_begun = True
         line = self._take_line()
         while line == b"":
             line = self._take_line()
         if line != self._first:
             raise BadRequest("the body does not begin with its boundary")
-        self._take_head()
+        return self._take_head()
 
     def _take_head(self) -> dict[str, str]:
         """Reads header lines up to an empty line."""

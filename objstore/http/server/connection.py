@@ -361,8 +361,9 @@ class ServerConnection:
         if first or head.content_length != 0:
             self._is_drained = False
         stream: RequestStream = self._stream
+        rate = None
         if limits.body_bytes_per_s and head.content_length != 0:
-            stream = MinimumRateBody(stream, limits.body_bytes_per_s, limits.client_timeout_s)
+            stream = rate = MinimumRateBody(stream, limits.body_bytes_per_s, limits.client_timeout_s)
         if head.content_length is None or head.content_length > _RECEIVE_BYTES:
             stream = YieldingBody(stream)
         body = RequestInput(
@@ -372,6 +373,7 @@ class ServerConnection:
             limits.framing,
             limits.client_timeout_s,
             expects_continue=head.expects_continue,
+            rate=rate,
         )
         exchange = ServerExchange(
             head,

@@ -8,6 +8,7 @@ from typing import TypeVar, cast
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow, DomainError
 from objstore.http.protocol.framing import ChunkedDecoder, ClosedEarly, FramingError, FramingLimits, LengthDecoder
 from objstore.http.protocol.head import head_bytes
+from objstore.http.server.minimum_rate import MinimumRateBody
 from objstore.http.transport.body_reader import BodyReader
 from objstore.http.transport.stream import RequestStream
 from objstore.runtime.green import TimedOut
@@ -38,6 +39,7 @@ class RequestInput:
         "_timeout_s",
         "_continue_headers",
         "_received_before",
+        "_rate",
     )
 
     def __init__(
@@ -49,6 +51,7 @@ class RequestInput:
         timeout_s: float,
         *,
         expects_continue: bool,
+        rate: MinimumRateBody | None = None,
     ) -> None:
         """content_length is None for a chunked body, and first holds the bytes that were received with the head."""
         self.failure: DomainError | None = None
@@ -58,6 +61,7 @@ class RequestInput:
         self._timeout_s = timeout_s
         self._continue_headers: list[tuple[str, str]] = []
         self._received_before = 0
+        self._rate = rate
         if content_length == 0 and not first:
             self._reader = _NO_BODY
         else:
@@ -127,6 +131,19 @@ class RequestInput:
         self._reading(lambda: None)
         self._received_before += reader.received
         self._reader = BodyReader(self._stream, ChunkedDecoder(self._limits), reader.rest)
+
+    # For a body whose content arrives by other means
+
+    def send_continue(self) -> None:
+        """Sends another 100 Continue, without headers."""
+        self._continue_headers, self.owes_continue = [], True
+        self._reading(lambda: None)
+
+    def count_bypassed(self, size_bytes: int) -> None:
+        """Counts bytes towards the metrics and the minimum rate as if they had been read."""
+        self._received_before += size_bytes
+        if self._rate is not None:
+            self._rate.credit(size_bytes)
 
     def _reading(self, read: Callable[[], T]) -> T:
         if self.failure is not None:

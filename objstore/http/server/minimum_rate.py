@@ -45,6 +45,10 @@ class MinimumRateBody:
         """Sends the 100 Continue."""
         self._stream.send(data, timeout_s)
 
+    def credit(self, count: int) -> None:
+        """Counts bytes that have not passed this stream."""
+        self._took(count, monotonic())
+
     def _bounded(self, timeout_s: float) -> float:
         if self._left_s <= 0:
             raise TimedOut

@@ -15,12 +15,14 @@ from objstore.core.errors import BadRequest
 from objstore.core.http.conditional import entity_tags
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
+from objstore.http.server.input import RequestInput
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, plain
 from objstore.object.context import ObjectContext
 from objstore.object.handlers.expiry import parse_delete_at
 from objstore.object.handlers.promise import retry_while_promised
+from objstore.object.shared_upload import MEMORY_FILES, is_worth_sharing, shared_blocks
 from objstore.object.upload import UploadReceiver
 from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress
@@ -37,6 +39,7 @@ from objstore.wire.object_put import (
     framing_of,
     object_length,
 )
+from objstore.wire.shared_upload import SHARED_MEMORY
 
 _CRC_FOOTER, _DATE_FOOTER = CRC_FOOTER.lower(), TIMESTAMP_FOOTER.lower()
 _STORED_PREFIXES = ("x-object-meta-", "x-object-transient-sysmeta-", "x-object-sysmeta-")
@@ -158,15 +161,36 @@ class PutBody:
             commit=framing.has_commit, footers=True, crc=is_ours, targets=is_ours, dates=is_ours
         )
         early = [*self._interim_headers.items()] if is_ours else []
-        self._request.body.continue_with([*offers.headers(), *early])
+        interim_headers = [*offers.headers(), *early]
+        self._request.body.continue_with(interim_headers)
         source = self._source = FramedBody(self._request.body, framing)
-        self.intake.copy(source)
+        if not (is_ours and self._copy_from_shared_memory(source, interim_headers)):
+            self.intake.copy(source)
         try:
             footers = source.footers()
         except FooterChecksumMismatch:
             return plain(HTTPStatus.UNPROCESSABLE_ENTITY, "The footers do not match their Content-MD5")
         source.finish()
         return self._check(footers)
+
+    def _copy_from_shared_memory(self, source: FramedBody, interim_headers: list[tuple[str, str]]) -> bool:
+        """Offers shared memory for a large object. Returns False if the object follows in the request instead."""
+        body, length, sender_ip = (
+            self._request.body,
+            self._upload.length or 0,
+            self._request.environ.get("REMOTE_ADDR", ""),
+        )
+        # A filter that has replaced the body expects the object to pass through it.
+        if not isinstance(body, RequestInput) or not is_worth_sharing(length, sender_ip):
+            return False
+        with MEMORY_FILES.borrowed() as file:
+            if file is None:
+                return False
+            body.continue_with([*interim_headers, (SHARED_MEMORY, file.address)])
+            if not source.accepts_shared_memory():
+                return False
+            self.intake.copy_blocks(shared_blocks(file, source, body, length))
+        return True
 
     def await_second_phase(self, headers: Mapping[str, str]) -> None:
         """Sends the second 100 Continue, and waits for the commit. Only an objstore proxy gets the headers.

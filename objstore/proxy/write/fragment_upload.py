@@ -43,7 +43,7 @@ class FragmentUpload(StreamedUpload):
         super().__init__(write, boundary)
         self._scheme = scheme
         self._new_write = new_write
-        self._encoder = Encoder(scheme)
+        self._encoder = Encoder(scheme, reuses_parity=True)
         self._withheld: dict[UploadSink, bytes] = {}
 
     @property
@@ -51,10 +51,11 @@ class FragmentUpload(StreamedUpload):
         return self._encoder.etag
 
     def relay(self, body: RequestBody, limit_bytes: int, length: int | None = None) -> bool:
-        sinks, encoder = self._open_sinks(), self._encoder
+        archive_size = Layout(self._scheme, length).archive_size if length else None
+        sinks, encoder = self._open_sinks(archive_size), self._encoder
         self._sinks = sinks
-        head = chunk_head(Layout(self._scheme, length).archive_size) if length else b""
-        self._withheld = dict.fromkeys(sinks.live, chunk(mime_preamble(self._boundary)) + head)
+        before = chunk(mime_preamble(self._boundary)) + (chunk_head(archive_size) if archive_size else b"")
+        self._withheld = {sink: b"" if sink.frames_object else before for sink in sinks.live}
         segment_size = self._scheme.segment_size
         block = memoryview(bytearray(segment_size if length is None else min(segment_size, max(length, 1))))
         most = limit_bytes if length is None else min(length, limit_bytes)
@@ -67,7 +68,7 @@ class FragmentUpload(StreamedUpload):
             green.sleep(0)  # A client that sends faster than the proxy encodes would starve all other green threads.
         if sinks.is_enough and length and encoder.size < length:
             raise ClientDisconnected(f"the body ended after {encoder.size} of {length} bytes")
-        sinks.push(lambda sink: (self._withheld[sink] + _CRLF * bool(length),))
+        sinks.push(lambda sink: () if sink.frames_object else (self._withheld[sink] + _CRLF * bool(length),))
         return sinks.is_enough
 
     def _fill(self, sinks: UploadSinks, body: RequestBody, block: memoryview) -> int:
@@ -88,6 +89,8 @@ class FragmentUpload(StreamedUpload):
     def _send(self, sinks: UploadSinks, fragments: Sequence[EncodedFragment], *, is_chunked: bool) -> None:
         def pieces(sink: UploadSink) -> Sequence[Piece]:
             header, payload = fragments[_index_of(sink)]
+            if sink.frames_object:
+                return header, payload
             head = chunk_head(len(header) + len(payload)) if is_chunked else b""
             before = self._withheld[sink] + head + header
             self._withheld[sink] = bytes(payload[-_WITHHELD_BYTES:]) + _CRLF * is_chunked

@@ -23,6 +23,7 @@ from dataclasses import dataclass, field
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
+from objstore.peers.shared_sink import sink_of
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.write.replicated_write import ReplicatedWrite
@@ -96,11 +97,11 @@ class StreamedUpload:
 
         Raises BodyTooLarge, and any error from reading the body.
         """
-        sinks = self._sinks = self._open_sinks()
+        sinks = self._sinks = self._open_sinks(length)
         with_crc = any(sink.offers.crc for sink in sinks.live)
         before = chunk(mime_preamble(self._boundary))
         head = (b"%x\r\n" % length,) if length else ()
-        sinks.push(lambda sink: (before, *head) if sink.offers.footers else head)
+        sinks.push(lambda sink: () if sink.frames_object else (before, *head) if sink.offers.footers else head)
         block = memoryview(bytearray(BLOCK_BYTES if length is None else min(BLOCK_BYTES, max(length, 1))))
         most = limit_bytes if length is None else min(length, limit_bytes)
         while sinks.is_enough:
@@ -121,14 +122,12 @@ class StreamedUpload:
             if self.digest.size < length:
                 # The servers would treat the next bytes as the rest of the body.
                 raise ClientDisconnected(f"the body ended after {self.digest.size} of {length} bytes")
-            sinks.push_to_all((_CRLF,))
+            sinks.push(lambda sink: () if sink.frames_object else (_CRLF,))
         return True
 
-    def _open_sinks(self) -> UploadSinks:
-        sinks = []
-        for exchange in self.write.begin_body():
-            assert exchange.head is not None
-            sinks.append(UploadSink(exchange, UploadCapabilities.of(exchange.head.headers)))
+    def _open_sinks(self, length: int | None) -> UploadSinks:
+        """`length` is the number of bytes that each server stores, if it is known."""
+        sinks = [sink_of(exchange, self._boundary, length) for exchange in self.write.begin_body()]
         times = self.write.times
         return UploadSinks(
             sinks,

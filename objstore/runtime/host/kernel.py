@@ -1,4 +1,4 @@
-"""Linux system calls that `os` and `signal` provide only if Python was built on a recent system.
+"""Linux system calls that `os` and `signal` lack, or provide only if Python was built on a recent system.
 
 conda's Python is built for old kernels and C libraries, and lacks these functions wherever it runs.
 """
@@ -6,16 +6,19 @@ conda's Python is built for old kernels and C libraries, and lacks these functio
 from __future__ import annotations
 
 import ctypes
+import mmap
 import os
 
 _RWF_NOWAIT = 8
 _HAS_READ_FLAGS = hasattr(os, "RWF_NOWAIT")
 _MFD_CLOEXEC = 1
+_MAP_FIXED, _MADV_COLLAPSE, _HUGE_PAGE_BYTES = 16, 25, 2 << 20
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = ctypes.c_long(424), ctypes.c_long(434)
 """These system call numbers are the same on every architecture. glibc has wrappers for them only since 2.36."""
 _NONE = ctypes.c_long(0)
 _PID_MAX = 2**31 - 1
 _libc = ctypes.CDLL(None, use_errno=True)
+_libc.mmap.restype = ctypes.c_ssize_t
 
 
 class _Iovec(ctypes.Structure):
@@ -34,6 +37,22 @@ def read_cached(fd: int, buffer: memoryview, offset: int) -> int:
 def memfd_create(name: str) -> int:
     """Creates an anonymous file in memory, and returns a descriptor that is closed on exec."""
     return _checked(_libc.memfd_create(name.encode(), _MFD_CLOEXEC))
+
+
+def use_huge_pages(fd: int, size_bytes: int) -> None:
+    """Moves an empty file in memory into huge pages. Raises OSError if the kernel has none, or is older than 6.1.
+
+    This takes a mapping at an aligned address, which the mmap module cannot request. It may wait for the kernel
+    to reclaim memory.
+    """
+    size_bytes -= size_bytes % _HUGE_PAGE_BYTES
+    for offset in range(0, size_bytes, _HUGE_PAGE_BYTES):
+        os.pwrite(fd, b"\0", offset)  # The kernel skips a range without any page.
+    with mmap.mmap(-1, size_bytes + _HUGE_PAGE_BYTES, mmap.MAP_PRIVATE) as reserved:
+        start = ctypes.addressof(ctypes.c_char.from_buffer(reserved))
+        aligned, size = ctypes.c_void_p(start + -start % _HUGE_PAGE_BYTES), ctypes.c_size_t(size_bytes)
+        _checked(_libc.mmap(aligned, size, mmap.PROT_READ, mmap.MAP_SHARED | _MAP_FIXED, fd, _NONE))
+        _checked(_libc.madvise(aligned, size, _MADV_COLLAPSE))
 
 
 def pidfd_open(pid: int) -> int:

@@ -1,1 +1,1 @@
-"""Data that the processes of a server share through memory that is mapped before they are forked."""
+"""Data that the processes of a machine share through memory."""

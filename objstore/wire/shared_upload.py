@@ -1,0 +1,32 @@
+"""An extension of the PUT with footers (object_put.py), with which the object bypasses the socket on one machine.
+
+    < 100 Continue
+    < X-Objstore-Shared-Memory: <address>         a file in memory that has room for two blocks
+
+    > --<boundary>
+    > X-Document: object body
+    > X-Objstore-Shared-Memory: yes               without it, the object follows as usual
+    >
+    > <bytes of the object so far>                a line after each block, at the end, and now and then in between
+    < 100 Continue                                a block is on disk; the last two blocks get none
+    > …
+    >
+    > --<boundary>                                the footers, as usual
+
+The sender writes each byte at its offset in the object, modulo the size of the file. It may fill the file at once, and
+one more block after each further 100 Continue. The object's length must be known.
+"""
+
+from __future__ import annotations
+
+SHARED_MEMORY = "x-objstore-shared-memory"
+BLOCK_COUNT = 2
+
+
+def shared_preamble(boundary: str) -> bytes:
+    """Returns the bytes with which a sender accepts the offer."""
+    return f"--{boundary}\r\nX-Document: object body\r\n{SHARED_MEMORY}: yes\r\n\r\n".encode("latin-1")
+
+
+def progress_line(size_bytes: int) -> bytes:
+    return b"%d\r\n" % size_bytes
