@@ -43,6 +43,8 @@ class DeleteHandler:
         timestamp = request.timestamp()
         if_delete_at_s = if_delete_at(request.header)
         sync_headers, stored = self._context.stat(address)
+        if isinstance(stored, Absent) and WriteOrder.of(request.header) is WriteOrder.LAST:
+            _refuse_below_prepared(address, stored, timestamp)
         refusal = self._refusal(address, stored, timestamp, if_delete_at_s)
         if refusal is not None:
             if isinstance(stored, Absent) and stored.timestamp == timestamp:
@@ -115,6 +117,17 @@ class DeleteHandler:
         row = ContainerUpdate("DELETE", *path.of_object, address.policy_index, timestamp, cause=cause_of(request))
         reports = [RowUpdate(row, replicas)]
         return self._context.updates.send(address.device, address.policy_index, reports, is_again=is_again)
+
+
+def _refuse_below_prepared(address: ObjectAddress, stored: Absent, timestamp: Timestamp) -> None:
+    """Raises Conflict if a prepared version follows a tombstone that is newer than the DELETE.
+
+    Reads may already return that version, so the tombstone does not show that the object is gone. Without such a
+    tombstone, the engine refuses the DELETE (storage/promises.py).
+    """
+    versions = stored.versions
+    if versions is not None and versions.deleted is not None and timestamp < versions.deleted < versions.latest:
+        raise Conflict(address.name, versions.latest)
 
 
 def _response(
