@@ -23,7 +23,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Set
 
-from objstore.consistency.quorum import majority
+from objstore.consistency.quorum import fragment_read_quorum, majority
+from objstore.core.policy import ERASURE_CODING
 from objstore.core.timestamp import Timestamp
 from objstore.http.status import HTTPStatus, is_success
 from objstore.peers.exchange import BackendRequest
@@ -63,9 +64,9 @@ def abort_write(
     headers: The headers of any request for the object.
     holders: The primaries that have stored the write for its proxy, or may have.
     handoffs: The handoffs that have stored it, or may have.
-    quorum: The number of slots without which no read returns the write, if that is not a majority.
+    quorum: The number of slots without which no read returns the write, if it stores fragments.
     """
-    primaries, needed = {node.id for node in place.members}, quorum or majority(len(place.primaries))
+    primaries, needed = {node.id for node in place.members}, quorum or _visible_from(place)
     move = place.ring.moves.get(place.partition)
 
     def seat_count(devices: Set[int]) -> int:
@@ -92,3 +93,12 @@ def abort_write(
         return False
     finally:
         calls.close()
+
+
+def _visible_from(place: RingLocation) -> int:
+    """Returns the fewest slots from which a read returns a write that is the same on every drive.
+
+    That is a majority, except that a read of the last resort settles for half of the slots of a scheme with k = m.
+    """
+    needed = majority(len(place.primaries))
+    return min(needed, fragment_read_quorum(place.erasure)) if place.policy_type == ERASURE_CODING else needed

@@ -202,15 +202,15 @@ class ObjectChanges:
 
     def is_withdrawn(self, change: ObjectChange, stamp: Timestamp, written: ReplicatedWrite) -> bool:
         """Aborts the write. Returns whether no reader has seen it or will (proxy/consistency/write_abort.py)."""
-        method, unanswered = change.request.method, written.replicas.unanswered
+        method, possible = change.request.method, [*written.replicas.unanswered, *written.earlier_holders]
         done = [reply for reply in written.replies if is_done(method, reply.status)]
-        if not (done or unanswered):
+        if not (done or possible):
             return True
         holders = {reply.device for reply in applied_responses(written, method)}
         holders |= {reply.device for reply in written.shared_slot_replies if is_done(method, reply.status)}
-        holders |= {node.id for node in unanswered if node.index is not None}
+        holders |= {node.id for node in possible if node.index is not None}
         handoffs = {reply.device for reply in done if not reply.is_primary}
-        handoffs |= {node.id for node in unanswered if node.index is None}
+        handoffs |= {node.id for node in possible if node.index is None}
         headers, replicated = self.headers(change), change.is_replicated
         return abort_write(
             self._services,

@@ -118,10 +118,13 @@ class ObjectWrites:
         opened = []
         if self._services.settings.allow_open_expired and is_true(request.header("x-open-expired")):
             opened = [(title(OPEN_EXPIRED), "true")]
+        sent: dict[Timestamp, ReplicatedWrite] = {}
 
         def describe(attempt: WriteAttempt) -> ReplicatedWrite:
             plan = self._changes.plan(change, [*self._changes.headers(change, attempt), NO_BODY, *opened])
-            return self._changes.writer(change).post(plan, attempt.order)
+            write, earlier = self._changes.writer(change).post(plan, attempt.order), sent.get(attempt.stamp)
+            sent[attempt.stamp] = write
+            return write if earlier is None else write.repeating(earlier)
 
         written = self._changes.execute(change, self._changes.comparison(change), describe)
         if isinstance(written, Response):

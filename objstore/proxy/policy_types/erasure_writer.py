@@ -66,7 +66,7 @@ class ErasureWriter:
         if write.quorum.has_success or not any(lists_prepared(reply.headers) for reply in absent):
             return write
         self._current(list(write.replicas.requests[0].headers), is_thorough=True)
-        return write if order is WriteOrder.PROMISED else copies.post(plan, order)
+        return write if order is WriteOrder.PROMISED else copies.post(plan, order).repeating(write)
 
     def delete(self, plan: RequestPlan, order: WriteOrder = WriteOrder.BY_DATE) -> ReplicatedWrite:
         return ReplicatedWriter(self._services, self._place, self._use_replication).delete(plan, order)

@@ -111,6 +111,8 @@ class ReplicatedWrite:
         """The final responses, except 5xx."""
         self.prepare_replies: Sequence[WriteReply] = ()
         """If this write commits fragments, the responses to the write that has prepared them."""
+        self.earlier_holders: Sequence[ReplicaLocation] = ()
+        """If this write is a repetition, the replicas that have or may have applied it before."""
         self.ready_heads: list[WriteReply] = []
         """The 100 Continue responses."""
         self.stored: dict[int, ReplicaLocation] = {}
@@ -168,6 +170,13 @@ class ReplicatedWrite:
             assert self.seats is not None
             return reply is self._representative and self.seats.shared in self._counted_slots
         return reply.is_primary and reply.slot in self._counted_slots.values()
+
+    def repeating(self, earlier: ReplicatedWrite) -> ReplicatedWrite:
+        """Notes that this completed write has repeated another one with the same timestamp, and returns itself."""
+        responded = {reply.device for reply in self.replies}
+        silent = [node for node in earlier.replicas.unanswered if node.id not in responded]
+        self.earlier_holders = [*self.earlier_holders, *earlier.earlier_holders, *earlier.stored.values(), *silent]
+        return self
 
     def reply_for(self, status: int) -> WriteReply | None:
         """Returns the first response with this status, whose headers and body the client gets."""
