@@ -1,7 +1,8 @@
 """Tracks the databases that have not changed since they were found up to date, so that a pass need not open them.
 
 An unchanged database still becomes due from time to time: one interval after its last change, and then whenever its age
-has grown by AGE_FACTOR. daemon.py explains why.
+has grown by AGE_FACTOR. daemon.py explains why. A change never postpones a due time, because many changes cause no
+report: a replicator, for example, stores its sync points in the database.
 
 A partition in which nothing is due is skipped by its change token (runtime/disk/change_tokens.py), without checking its
 databases.
@@ -120,11 +121,12 @@ class DatabaseChangeTracker:
         if abs(age_s) * 1e9 < _TICK_NS:
             return
         if location.directory in self._signatures or len(self._signatures) < self._limit:
+            pending = None if self.is_unchanged(location, before) else self._due_s.get(location.directory)
             self._signatures[location.directory] = before
             if self._again_s:
                 # A wait that depends only on the age needs no history, and a restart does not reset it.
                 wait_s = max(self._again_s, age_s * (AGE_FACTOR - 1)) * AGE_FACTOR**rank
-                self._due_s[location.directory] = now_s, now_s + wait_s
+                self._due_s[location.directory] = now_s, min(now_s + wait_s, pending[1] if pending else math.inf)
 
     def forget_others(self, directories: set[str]) -> None:
         """Forgets the databases that a complete pass did not find."""

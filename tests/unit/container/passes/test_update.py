@@ -301,6 +301,17 @@ def test_a_file_dated_in_the_future_is_remembered_and_due_in_time():
     assert [seen.is_due(location, 1_000_000_000.0 + later_s) for later_s in (1, 59, 60)] == [False, False, True]
 
 
+def test_changes_of_a_database_do_not_postpone_its_repeated_report():
+    """A replicator changes the file without changing the counts, so no other report corrects the account."""
+    location, seen = Location("/d", CONTAINERS, "1", "0" * 32), DatabaseChangeTracker(again_s=60.0)
+    for changed_s in (1000, 1030, 1060):
+        signature = FileSignature(((1, 2, changed_s),), changed_s * 10**9)
+        seen.remember(location, signature, changed_s + 2)
+    assert seen.is_due(location, 1063)
+    seen.remember(location, signature, 1063)
+    assert not seen.is_due(location, 1064)
+
+
 def test_what_was_noted_by_a_clock_that_went_back_is_due():
     location = Location("/d", CONTAINERS, "1", "0" * 32)
     seen = DatabaseChangeTracker(again_s=60.0)
