@@ -1,5 +1,7 @@
 """Changed counts reach the account exactly once, without the updater."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from objstore.config.cluster import Cluster
@@ -158,3 +160,21 @@ def test_a_deleted_container_with_a_row_that_may_be_taken_back_is_not_reported(t
 @pytest.mark.parametrize(("round_s", "expected_s"), [(0, 2), (0.05, 2), (0.5, 10), (60, 30)])
 def test_long_rounds_of_reports_lengthen_the_pause_up_to_a_limit(round_s, expected_s):
     assert pause_s(2.0, round_s) == expected_s
+
+
+def test_each_pause_follows_the_last_round_and_no_change_is_lost(tmp_path, monkeypatch):
+    clock, tasks, pauses, rounds_s = SimClock(), [], [], [0.5, 0.0, 60.0, 0.0]
+    scheduler = SimpleNamespace(spawn=tasks.append, sleep=pauses.append, monotonic=clock.monotonic)
+    monkeypatch.setattr("objstore.container.reporter.green", scheduler)
+    broker, path = make_container(tmp_path), BackendPath("sda1", "7", "AUTH_v", "c")
+
+    def report(*_):
+        clock.advance(rounds_s.pop(0))
+        if rounds_s:
+            reports.note(path, broker)
+        return [503]
+
+    reports = CountReporter(SimpleNamespace(report=report), lambda account: NODES, interval_s=2, logger=LOGGER)
+    reports.note(path, broker)
+    tasks.pop()()
+    assert (pauses, rounds_s, tasks) == ([2, 10, 2, 30], [], [])
