@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, nullcontext
 
 from objstore.core.http.headers import title
 from objstore.core.names import quoted
@@ -49,8 +49,9 @@ class ContainerWrites:
         place = services.container_place(account, container)
         replicated = uses_replication(environ)
         owner = services.account_place(account)
-        updates_account = method != "POST"
         date = date or DatabaseTimestamp(services.clock.now())
+        # A late object can still undo a DELETE, so ContainerDeletions sends its row when the outcome is known.
+        updates_account = method == "PUT" or (method == "DELETE" and not date.is_final)
         own = [*headers, *([FINAL] if date.is_final else []), *services.lessee_headers, *trace_headers(environ)]
 
         def write(timestamp: Timestamp) -> ReplicatedWrite:
@@ -66,11 +67,8 @@ class ContainerWrites:
             plan = telling if updates_account else plan_without_targets(BackendRequest(method, place.path, common))
             return services.write(place, plan, use_replication=replicated)
 
-        with ExitStack() as changing:
-            changing.enter_context(self._infos.changing(account, container))
-            if updates_account and services.settings.max_containers_per_account:
-                # The account's container count matters only if it is limited.
-                changing.enter_context(self._infos.changing(account))
+        counting = self._changing_count(account) if updates_account else nullcontext()
+        with self._infos.changing(account, container), counting:
             written = date.written(request, services.clock, write)
         self._infos.await_leases(written)
         return written
@@ -94,6 +92,11 @@ class ContainerWrites:
         headers = [("Host", "localhost"), *((title(name), value) for name, value in row.headers().items())]
         headers += [*trace_headers(environ), ("Content-Length", "0")]
         report = BackendRequest("PUT", owner.path + quoted(f"/{container}"), headers)
-        stored = services.write(owner, plan_without_targets(report), use_replication=uses_replication(environ)).stored
-        primaries = [node for node in stored.values() if node.index is not None]
+        with self._changing_count(account):
+            write = services.write(owner, plan_without_targets(report), use_replication=uses_replication(environ))
+        primaries = [node for node in write.stored.values() if node.index is not None]
         return is_majority(services, owner, targets_of(primaries, owner.partition))
+
+    def _changing_count(self, account: str) -> AbstractContextManager[object]:
+        """Invalidates the account's cached number of containers, which matters only if it is limited."""
+        return self._infos.changing(account) if self._services.settings.max_containers_per_account else nullcontext()

@@ -138,6 +138,15 @@ def test_what_came_too_late_for_good_keeps_the_container_with_its_settings(machi
     assert machines[1].get(CONTAINER).headers[COLOUR] == "blue"
 
 
+def test_a_deletion_that_is_undone_never_shows_in_the_listing_of_the_account(machines, at_look, monkeypatch):
+    listed = []
+    monkeypatch.setattr(container_deletion, "_PAUSES_S", (0.0, 0.0))
+    at_look(3, lambda: send_row(machines[1]))
+    at_look(4, lambda: listed.extend(json.loads(machines[1].get("/v1/AUTH_a").body)))
+    assert machines[0].delete(CONTAINER).status == 409
+    assert [row["name"] for row in listed] == ["c"]
+
+
 @pytest.mark.parametrize("failing", ["container", "account"])
 def test_it_is_not_said_to_stay_where_its_deletion_could_not_be_undone(
     strong_nodes, machines, at_look, monkeypatch, failing
