@@ -116,7 +116,11 @@ def last_modified(headers: Mapping[str, str]) -> str | None:
     if POSTED not in headers:
         return None
     posted = timestamp_in(headers, POSTED)
-    return http_date(posted.ceil_seconds) if posted > timestamp_in(headers, _PUT) else None
+    return http_date(posted.ceil_seconds) if posted > put_at(headers) else None
+
+
+def put_at(headers: Mapping[str, str]) -> Timestamp:
+    return timestamp_in(headers, _PUT)
 
 
 def deleted_at(headers: Mapping[str, str]) -> Timestamp:
@@ -126,7 +130,7 @@ def deleted_at(headers: Mapping[str, str]) -> Timestamp:
 def row(headers: Mapping[str, str]) -> AccountUpdate:
     """Returns the container's row for its account."""
     info = decode(0, headers)
-    put, deleted = timestamp_in(headers, _PUT), deleted_at(headers)
+    put, deleted = put_at(headers), deleted_at(headers)
     never_or_when = deleted.internal if deleted.is_set() else "0"
     return AccountUpdate(put.internal, never_or_when, info.object_count, info.bytes_used, info.policy_index)
 

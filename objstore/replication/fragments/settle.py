@@ -1,6 +1,7 @@
 """Settles a version that its proxy has left prepared, by the rule that reads follow (consistency/fragment_quorum.py).
 
 A version that may have been committed is rolled forward: it is rebuilt until W members have it, and then committed.
+With strong consistency, it is rolled back with a tombstone instead if its container has been deleted (containers.py).
 
 A version that is ruled out is discarded, in two steps, and only while every member responds. A slow proxy or a read
 could otherwise commit it on one member after the others have discarded it, which would leave neither version.
@@ -25,6 +26,7 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.failure import NodeFailure
 from objstore.peers.fragment_calls import FragmentCalls, NamedObject
 from objstore.peers.node_client import Headers, Reply
+from objstore.replication.fragments.containers import ContainerChecks, ContainerFate
 from objstore.replication.fragments.plan import ObjectState, quorum_of
 from objstore.replication.fragments.survey import CallGuard
 from objstore.ring.model import ReplicaLocation
@@ -47,6 +49,7 @@ class Settlement:
     """The settlement of one version, of which the local drive has a fragment.
 
     spread: Gives some members their prepared fragments, given the members that have the version.
+    containers: None without strong consistency, where a deleted container may have acknowledged objects.
     """
 
     scheme: ErasureScheme
@@ -57,6 +60,7 @@ class Settlement:
     members: Sequence[ReplicaLocation]
     spread: Callable[[Sequence[ReplicaLocation], Sequence[ReplicaLocation]], None]
     counts: Counter[str] = field(default_factory=Counter)
+    containers: ContainerChecks | None = None
 
     def run(self, *, may_discard: bool) -> bool:
         """Returns whether the version is now committed, superseded or discarded."""
@@ -71,7 +75,8 @@ class Settlement:
             step = self._look()[1].decide(is_final=True)
         if not isinstance(step, CommitStep) or step.timestamp != self.timestamp:
             return False
-        return self._commit(self._at(step.members))
+        holders = self._at(step.members)
+        return self._commit(holders) if self.containers is None else self._complete(holders, self.containers)
 
     def _look(self) -> tuple[ObjectState, FragmentQuorum]:
         slots = replica_slots_of(self.members)
@@ -88,10 +93,32 @@ class Settlement:
         quorum.identify(self.timestamp, identities)
         return state, quorum
 
-    def _commit(self, holders: Sequence[ReplicaLocation]) -> bool:
+    def _complete(self, holders: Sequence[ReplicaLocation], containers: ContainerChecks) -> bool:
+        """Commits the version with its row, unless its container is deleted before the row arrives."""
+        before, targets = containers.fate(self.subject), containers.targets(self.subject)
+        if before is ContainerFate.UNKNOWN:
+            return False
+        if before is ContainerFate.DELETED:
+            return self._roll_back(targets)
+        is_settled = self._commit(holders, targets)
+        # A container that other rows had already revived is about to be restored, and keeps its objects.
+        if before is ContainerFate.OPEN:
+            if containers.fate(self.subject) in (ContainerFate.DELETED, ContainerFate.REVIVED):
+                return self._roll_back(targets)
+        return is_settled
+
+    def _roll_back(self, targets: Headers) -> bool:
+        """Supersedes the version, and no later write. Unlike a discard, that is safe whoever commits it meanwhile."""
+        headers = [("X-Timestamp", Timestamp(self.timestamp.ticks + 1).internal), *targets]
+        statuses = [self._request(member, "DELETE", headers).status for member in self.members]
+        is_gone = HTTPStatus.NO_CONTENT in statuses or HTTPStatus.NOT_FOUND in statuses
+        self.counts[DISCARDED] += is_gone
+        return is_gone
+
+    def _commit(self, holders: Sequence[ReplicaLocation], targets: Headers = ()) -> bool:
         is_committed, refusing = False, []
         for member in holders:
-            headers = commit_headers(self.timestamp, is_forced=is_committed, keeps_row=True)
+            headers = [*commit_headers(self.timestamp, is_forced=is_committed, keeps_row=True), *targets]
             status = self._request(member, COMMIT, headers).status
             is_committed = is_committed or status == HTTPStatus.CREATED
             if status == HTTPStatus.CONFLICT:

@@ -18,15 +18,19 @@ from objstore.peers.exchange import BackendCaller
 from objstore.peers.fragment_calls import FragmentCalls
 from objstore.peers.node_client import NodeClient, Timeouts
 from objstore.peers.object_replication import ReplicateCalls
+from objstore.peers.recent_timeouts import RecentTimeouts
 from objstore.replication.backfill import Backfill
+from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.objects.drive_source import BandwidthLimit
 from objstore.replication.objects.ssync_sender import SsyncSender
 from objstore.ring.part_powers import part_powers
+from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.disk.device_threads import DeviceThreads
 from objstore.runtime.disk.green_fs import GreenFs
 from objstore.runtime.net.interfaces import local_addresses
 from objstore.storage.engines import EngineContext, engines_for
+from objstore.wire.request import OF_A_DAEMON
 
 
 @reads(ObjectReconstructorSettings)
@@ -61,9 +65,18 @@ def factory(context: DaemonContext[ObjectReconstructorSettings]) -> ObjectRecons
         # A cluster without erasure coding pays for no further copy of its rings.
         ObjectRings(cluster.swift_dir, cluster.policies if schemes else ()),
         LocalServer(local_addresses(context.address[0]), context.address[1]),
-        PreparedVersions(clock, settings.commit_window),
+        PreparedVersions(
+            clock, settings.commit_window, _container_checks(context, pool) if cluster.is_strong else None
+        ),
         {policy_index: backfill(policy_index) for policy_index in schemes},
         clock,
         settings.recon_directory,
         fs,
     )
+
+
+def _container_checks(context: DaemonContext[ObjectReconstructorSettings], pool: ConnectionPool) -> ContainerChecks:
+    settings, cluster, unresponsive = context.settings, context.cluster, RecentTimeouts(context.clock.monotonic)
+    timeouts = Timeouts(settings.conn_timeout, settings.node_timeout)
+    client = NodeClient(NAME, timeouts, headers=OF_A_DAEMON, unresponsive=unresponsive, pool=pool)
+    return ContainerChecks(client, ReloadingRing(cluster.swift_dir / "container.ring.gz"), cluster.secrets)

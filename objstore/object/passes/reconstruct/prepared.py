@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from objstore.core.timestamp import Timestamp
 from objstore.object.passes.reconstruct.partition import MemberPartition
 from objstore.peers.fragment_calls import NamedObject
+from objstore.replication.fragments.containers import ContainerChecks
 from objstore.replication.fragments.push import Delivery
 from objstore.replication.fragments.settle import Settlement
 from objstore.ring.model import ReplicaLocation
@@ -23,10 +24,11 @@ SIGHTINGS_MAX = 100_000
 
 @dataclass
 class PreparedVersions:
-    """The prepared versions on this node's drives."""
+    """The prepared versions on this node's drives. `containers` is as in Settlement."""
 
     clock: Clock
     commit_window_s: float
+    containers: ContainerChecks | None = None
     _first_seen_s: dict[tuple[str, Timestamp], float] = field(default_factory=dict)
     _seen_before_s: dict[tuple[str, Timestamp], float] = field(default_factory=dict)
 
@@ -68,6 +70,7 @@ class PreparedVersions:
             partition.members,
             spread,
             partition.counts,
+            self.containers,
         )
         return settlement.run(may_discard=seen_s >= self.commit_window_s or age_s >= ABANDONED_S)
 

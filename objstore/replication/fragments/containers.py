@@ -1,0 +1,92 @@
+"""The container of a failed PUT that the reconstructor is about to complete (settle.py).
+
+A proxy sends the row of its PUT, checks the container afterwards, and rolls the PUT back if the container is gone
+(proxy/consistency/container_deletion.py). The reconstructor takes the place of that proxy, and has the same duties.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum
+
+from objstore.consistency.in_sync_replicas import InSyncReplicas
+from objstore.consistency.joint_quorum import replica_slots_of
+from objstore.core.hashing import HashSecrets
+from objstore.core.http.headers import title
+from objstore.core.names import quoted
+from objstore.http.status import HTTPStatus
+from objstore.peers.fragment_calls import NamedObject, at_main_address
+from objstore.peers.node_client import Headers, NodeClient, Reply
+from objstore.ring.model import ReplicaLocation
+from objstore.ring.reload import ReloadingRing
+from objstore.runtime import green
+from objstore.wire import container_info, update_targets
+from objstore.wire.consistency.times import WANTS_DIGEST
+
+_PAUSES_S = (0.1, 0.4, 1.5, 2.0, 4.0)
+"""The pauses while a container is closed. Their sum exceeds the time for which a working proxy keeps it closed."""
+
+
+class ContainerFate(Enum):
+    OPEN = "no replica knows of a deletion since the container's last PUT"
+    CLOSED = "a proxy is about to delete the container"
+    DELETED = "a majority has deleted the container, and no replica has objects"
+    REVIVED = "a majority has deleted the container, but rows have arrived since"
+    UNKNOWN = "too few replicas respond, or only a minority has the deletion"
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerChecks:
+    """Queries the containers of objects. `ring` is the container ring."""
+
+    client: NodeClient
+    ring: ReloadingRing
+    secrets: HashSecrets
+
+    def targets(self, subject: NamedObject) -> Headers:
+        """Returns the headers with which an object server sends a row to all replicas of the container."""
+        partition, members = self._locate(subject)
+        return update_targets.encode(update_targets.CONTAINER, update_targets.targets_of(members, partition))
+
+    def fate(self, subject: NamedObject) -> ContainerFate:
+        """Waits for the outcome of a running deletion. A container that a failed proxy has left closed is OPEN."""
+        for pause_s in (0.0, *_PAUSES_S):
+            green.sleep(pause_s)
+            if (found := self._query(subject)) is not ContainerFate.CLOSED:
+                return found
+        return ContainerFate.OPEN
+
+    def _query(self, subject: NamedObject) -> ContainerFate:
+        partition, members = self._locate(subject)
+        path = quoted("/".join((f"/{partition}", *_names(subject))))
+        responses = self.client.request_all(map(at_main_address, members), "HEAD", path, [(title(WANTS_DIGEST), "yes")])
+        replies = [each for each in responses if isinstance(each, Reply)]
+        return _fate_in([each for each in replies if each.is_success or each.status == HTTPStatus.NOT_FOUND], members)
+
+    def _locate(self, subject: NamedObject) -> tuple[int, Sequence[ReplicaLocation]]:
+        ring = self.ring.current
+        partition = ring.partition(self.secrets.digest(*_names(subject)))
+        return partition, ring.members(partition)
+
+
+def _names(subject: NamedObject) -> list[str]:
+    return subject.name.split("/", 3)[1:3]
+
+
+def _fate_in(replies: Sequence[Reply], members: Sequence[ReplicaLocation]) -> ContainerFate:
+    """Judges the responses to a HEAD. A missing database is no evidence of a deletion."""
+    slots = replica_slots_of(members)
+    in_sync = InSyncReplicas(slots)
+    for reply in replies:
+        in_sync.record(reply.node, reply.headers)
+    if len(in_sync.slots) < slots.majority and len(replies) < len(members):
+        return ContainerFate.UNKNOWN
+    put = max(container_info.put_at(each.headers) for each in replies)
+    deleting = {each.node.index or 0 for each in replies if container_info.deleted_at(each.headers) > put}
+    infos = [container_info.decode(each.status, each.headers) for each in replies]
+    if len(slots.touched(deleting)) >= slots.majority:
+        return ContainerFate.REVIVED if any(each.object_count for each in infos) else ContainerFate.DELETED
+    if any(each.is_closed for each in infos):
+        return ContainerFate.CLOSED
+    return ContainerFate.UNKNOWN if deleting else ContainerFate.OPEN
