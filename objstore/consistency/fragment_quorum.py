@@ -31,6 +31,7 @@ from objstore.core.policy import ErasureScheme
 from objstore.core.timestamp import Timestamp
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes
 from objstore.wire.fragments import FragmentVersions
+from objstore.wire.write_identity import WriteIdentity
 
 
 class CommitStep(NamedTuple):
@@ -82,12 +83,12 @@ class FragmentQuorum:
         """Records that a push to a member has failed. If it has no fragment to serve, it need not have the change."""
         self._excused.add(member)
 
-    def identify(self, timestamp: Timestamp, identities: Mapping[int, str]) -> None:
+    def identify(self, timestamp: Timestamp, identities: Mapping[int, WriteIdentity]) -> None:
         """Records the write that each holder of a prepared version has. Only the most widespread one then counts.
 
         If that one is ruled out, so are the others. A holder without an identity counts as silent.
         """
-        writes: dict[str, list[int]] = {}
+        writes: dict[WriteIdentity, list[int]] = {}
         for member in [member for member, versions in self._versions.items() if versions.indexes(timestamp)]:
             if identity := identities.get(member):
                 writes.setdefault(identity, []).append(member)

@@ -54,7 +54,7 @@ FRAGMENT_INDEX = _PREFIX + "frag-index"
 OBJECT_ETAG, OBJECT_LENGTH = _PREFIX + "etag", _PREFIX + "content-length"
 SCHEME, SEGMENT_SIZE = _PREFIX + "scheme", _PREFIX + "segment-size"
 WRITE_ID = "x-object-sysmeta-objstore-write"
-"""Distinguishes two writes with the same timestamp. Without it, the object's ETag does."""
+"""Names a write in a COMMIT. For a fragment without it, the object's ETag does."""
 
 NO_COMMIT = "x-backend-no-commit"
 PREPARE_ONLY = (title(NO_COMMIT), "True")
@@ -241,19 +241,14 @@ def is_fragment_header(name: str) -> bool:
     return name.startswith(_PREFIX) or name == WRITE_ID
 
 
-def write_identity(headers: Mapping[str, str]) -> str:
-    """Returns the value that the fragments of one write share."""
+def commit_token(headers: Mapping[str, str]) -> str:
+    """Returns the value with which a COMMIT can name the write of a fragment."""
     return headers.get(WRITE_ID) or headers.get(OBJECT_ETAG, "")
 
 
 def identity_query(timestamp: Timestamp) -> list[tuple[str, str]]:
     """Returns the headers of a HEAD that finds this version, even if it is only prepared or has expired."""
     return [preferences_header([Preference(timestamp)]), ("X-Backend-Replication", "True")]
-
-
-def identity_in(headers: Mapping[str, str], timestamp: Timestamp) -> str:
-    """Returns the identity from the response to an identity_query(), or "" if the drive lacks that version."""
-    return write_identity(headers) if timestamp_in(headers, WRITTEN) == timestamp else ""
 
 
 def parse_index(name: str, text: str | None) -> int:

@@ -29,7 +29,7 @@ from objstore.object.updates.container_updates import (
 from objstore.object.updates.stored_row import row_of
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent
-from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, write_identity
+from objstore.wire.fragments import ABORT, COMMIT, FORCED, KEEP_ROW, WRITE_ID, CommitResult, commit_token
 from objstore.wire.object_change import next_part_power
 from objstore.wire.update_targets import AGAIN
 
@@ -139,4 +139,4 @@ class VersionCommits:
         if not identity or request.method != COMMIT:
             return False
         _, stored = self._context.stat(address, timestamp)
-        return not isinstance(stored, Absent) and write_identity(stored.headers) != identity
+        return not isinstance(stored, Absent) and commit_token(stored.headers) != identity

@@ -28,7 +28,6 @@ from objstore.object.handlers.put_body import (
     PutParameters,
     ReceivedBody,
     announced_headers,
-    is_same_write,
     is_unwanted,
     parse_put,
 )
@@ -43,6 +42,7 @@ from objstore.object.updates.container_updates import (
 from objstore.storage.engine import ETAG, Absent, StoredObject
 from objstore.wire.container_update import ContainerUpdate, listing_values
 from objstore.wire.object_put import SAME_WRITE
+from objstore.wire.write_identity import is_same_write
 
 
 class _Replaced(NamedTuple):

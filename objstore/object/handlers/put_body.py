@@ -28,7 +28,7 @@ from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject, has_foreign_crc
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG, Fragment
+from objstore.wire.fragments import OBJECT_ETAG, Fragment
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
     CRC_FOOTER,
@@ -91,20 +91,6 @@ def is_unwanted(context: ObjectContext, request: Request, stored: StoredObject) 
         return False
     tags = entity_tags(value, weakly=True)
     return "*" in tags or stored.headers.get(OBJECT_ETAG, stored.etag) in tags
-
-
-def is_same_write(stored: Mapping[str, str], received: Mapping[str, str]) -> bool:
-    """Returns whether two PUTs, given by their stored headers, have the same body, content type and metadata."""
-
-    def compared(headers: Mapping[str, str]) -> tuple[object, ...]:
-        metadata = {
-            name: value
-            for name, value in headers.items()
-            if value and name.startswith(_STORED_PREFIXES) and not name.startswith((CRC_HEADER, FRAGMENT_INDEX))
-        }
-        return headers.get(OBJECT_ETAG) or headers.get(ETAG, "").strip('"'), headers.get(CONTENT_TYPE), metadata
-
-    return compared(stored) == compared(received)
 
 
 def announced_headers(context: ObjectContext, request: Request, upload: PutParameters) -> dict[str, str]:

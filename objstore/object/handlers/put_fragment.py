@@ -22,7 +22,6 @@ from objstore.object.handlers.put_body import (
     PutParameters,
     ReceivedBody,
     announced_headers,
-    is_same_write,
     is_unwanted,
 )
 from objstore.storage.address import ObjectAddress
@@ -36,6 +35,7 @@ from objstore.wire.fragments import (
 )
 from objstore.wire.object_change import is_replicated
 from objstore.wire.update_targets import AGAIN
+from objstore.wire.write_identity import is_same_write
 
 
 class FragmentPut:

@@ -9,7 +9,8 @@ node (peers/local/objects.py).
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Generator, Hashable, Iterable, Sequence
 from contextlib import closing
 from functools import partial
 
@@ -35,10 +36,8 @@ from objstore.wire.fragments import (
     FragmentVersions,
     Preference,
     are_settled,
-    identity_in,
     is_fragment_header,
     preferences_header,
-    write_identity,
 )
 from objstore.wire.header_values import Header
 from objstore.wire.object_read import (
@@ -51,6 +50,7 @@ from objstore.wire.object_read import (
     ignores_range,
     not_found_headers,
 )
+from objstore.wire.write_identity import WriteIdentity, identities_in
 
 _EVALUATED_HERE = frozenset({
     "if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range", WHOLE_IF_PRESENT,
@@ -163,7 +163,7 @@ class ErasureReader:
         finally:
             read.responses.update(enumerate(exchanges))
         if result is None and (winner := self._winning_write(read, times, plain)) is not None:
-            if is_disputed or write_identity(winner.headers) != write_identity(head.headers):
+            if is_disputed or _are_of_several_writes([winner, head], times.data):
                 return self._found(winner, [], nodes, plain, header, name)
         return result
 
@@ -172,19 +172,19 @@ class ErasureReader:
     ) -> ResponseHead | None:
         """Returns a head of the write that k members have with this timestamp, or None.
 
-        Fewer than k drives can keep fragments of a write that has lost to another one with the same timestamp.
+        Fewer than k drives can keep fragments of a write that has lost to another one with the same timestamp. If all
+        members respond and no write has k, equal bodies were committed as one write, and any of them describes it.
         """
-        writes: dict[str, list[ResponseHead]] = {}
+        needed, found = self._place.erasure.data_fragments, []
         is_silent = self._services.faults.is_silent
         nodes = [node for node in read.holders_first(times.data) if node.index in read.versions or not is_silent(node)]
         with closing(self._heads(nodes, times, plain)) as heads:
             for head in heads:
-                if identity := identity_in(head.headers, times.data):
-                    same = writes[identity] = [*writes.get(identity, ()), head]
-                    current = next((each for each in same if _describes(each, times)), None)
-                    if current is not None and len(same) >= self._place.erasure.data_fragments:
-                        return current
-        return None
+                found.append(head)
+                if (winner := _shared_by(needed, found, times, lambda identity: identity)) is not None:
+                    return winner
+        is_complete = len(found) == len(read.nodes)
+        return _shared_by(needed, found, times, lambda identity: identity.etag) if is_complete else None
 
     def _found(
         self,
@@ -252,7 +252,18 @@ class ErasureReader:
 
 
 def _are_of_several_writes(heads: Iterable[ResponseHead | None], timestamp: Timestamp) -> bool:
-    return len({identity_in(head.headers, timestamp) for head in heads if head is not None} - {""}) > 1
+    responses = dict(enumerate(head.headers for head in heads if head is not None))
+    return len(responses) > 1 and len(set(identities_in(responses, timestamp).values())) > 1
+
+
+def _shared_by(
+    count: int, heads: Sequence[ResponseHead], times: ReplicaTimes, key: Callable[[WriteIdentity], Hashable]
+) -> ResponseHead | None:
+    """Returns a head that describes the version, and whose identity has the same key in at least `count` heads."""
+    identities = identities_in(dict(enumerate(head.headers for head in heads)), times.data)
+    counts = Counter(map(key, identities.values()))
+    shared = sorted((identity, at) for at, identity in identities.items() if counts[key(identity)] >= count)
+    return next((heads[at] for _, at in shared if _describes(heads[at], times)), None)
 
 
 def _has(versions: FragmentVersions, times: ReplicaTimes) -> bool:

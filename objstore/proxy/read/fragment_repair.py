@@ -17,10 +17,11 @@ from objstore.proxy.read.primary_calls import PrimaryCalls
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.update_targets import target_headers
 from objstore.ring.model import ReplicaLocation
-from objstore.wire.fragments import COMMIT, commit_headers, identity_in, identity_query
+from objstore.wire.fragments import COMMIT, commit_headers, identity_query
 from objstore.wire.object_change import NEXT_PART_POWER
 from objstore.wire.object_read import WRITTEN
 from objstore.wire.update_targets import CONTAINER
+from objstore.wire.write_identity import WriteIdentity, identities_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +51,11 @@ class FragmentRepair:
             headers.append((title(NEXT_PART_POWER), str(place.ring.next_part_power)))
         self._request_all(BackendRequest(COMMIT, place.path, headers), step.members)
 
-    def identities(self, timestamp: Timestamp, members: Iterable[int]) -> dict[int, str]:
+    def identities(self, timestamp: Timestamp, members: Iterable[int]) -> dict[int, WriteIdentity]:
         """Returns the identity of the write that each responding member has with this timestamp."""
         request = BackendRequest("HEAD", self.place.path, [*self.calls.how_new.headers, *identity_query(timestamp)])
-        return {
-            node.index or 0: identity_in(head.headers, timestamp) for node, head in self._request_all(request, members)
-        }
+        responses = {node.index or 0: head.headers for node, head in self._request_all(request, members)}
+        return identities_in(responses, timestamp)
 
     def push(self, step: PushStep) -> list[int]:
         """Has the first holder that responds push to the others. Returns the members that now have the data."""

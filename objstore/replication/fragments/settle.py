@@ -36,10 +36,10 @@ from objstore.wire.fragments import (
     DISCARD,
     FragmentVersions,
     commit_headers,
-    identity_in,
     identity_query,
 )
 from objstore.wire.replication.fragments import Holding
+from objstore.wire.write_identity import identities_in
 
 COMMITTED, DISCARDED = "committed", "discarded"
 
@@ -80,17 +80,17 @@ class Settlement:
 
     def _look(self) -> tuple[ObjectState, FragmentQuorum]:
         slots = replica_slots_of(self.members)
-        in_sync, held, identities = InSyncReplicas(slots), {}, {}
+        in_sync, held, responses = InSyncReplicas(slots), {}, {}
         for member in self.members:
             reply = self._request(member, "HEAD", identity_query(self.timestamp))
             if (versions := _versions_in(reply, HTTPStatus.OK, HTTPStatus.NOT_FOUND)) is not None:
                 assert isinstance(reply, Reply)
                 in_sync.record(member, reply.headers)
                 held[member.id] = Holding(versions)
-                identities[member.index or 0] = identity_in(reply.headers, self.timestamp)
+                responses[member.index or 0] = reply.headers
         state = ObjectState("", [each for each in self.members if each.id in held], held)
         quorum = quorum_of(self.scheme, slots, state, in_sync.indexes)
-        quorum.identify(self.timestamp, identities)
+        quorum.identify(self.timestamp, identities_in(responses, self.timestamp))
         return state, quorum
 
     def _complete(self, holders: Sequence[ReplicaLocation], containers: ContainerChecks) -> bool:

@@ -35,10 +35,54 @@ def test_a_fragment_of_the_losing_write_does_not_hide_the_object(site, loser):
     stamp = {"x-timestamp": SystemClock().now().internal}
     site.interrupted_put(loser, prepared={0}, headers=stamp)
     assert site.put(ONE, stamp).status == 201
-    (stray,) = site.files(0)
-    stray.rename(stray.with_name(committed_name(stray.name)))  # The reconstructor would commit it.
+    commit_stray(site, 0)
     assert {site.get().body for _ in range(8)} == {ONE}
     assert {site.get({"if-match": md5(ONE).hexdigest()}).status for _ in range(8)} == {200}
+
+
+DESCRIPTIONS = pytest.mark.parametrize("name", ["x-object-meta-a", "x-object-sysmeta-a", "content-type"])
+
+
+def commit_stray(site, index):
+    (stray,) = site.files(index)
+    stray.rename(stray.with_name(committed_name(stray.name)))  # The reconstructor would commit it.
+
+
+@DESCRIPTIONS
+def test_equal_bodies_with_different_metadata_do_not_add_up_to_a_quorum(site, name):
+    stamp = {"x-timestamp": SystemClock().now().internal}
+    site.interrupted_put(ONE, prepared={0, 1}, headers=stamp | {name: "a/one"})
+    site.interrupted_put(ONE, prepared={2, 3}, headers=stamp | {name: "a/other"})
+    assert site.get().status == 404
+
+
+@DESCRIPTIONS
+def test_a_get_returns_the_metadata_of_the_winning_write(site, monkeypatch, name):
+    monkeypatch.setattr("objstore.proxy.read.fragment_quorum_read.fragment_order", lambda _, place: [*place.primaries])
+    stamp = {"x-timestamp": SystemClock().now().internal}
+    site.interrupted_put(ONE, prepared={0}, headers=stamp | {name: "a/loser"})
+    assert site.put(ONE, stamp | {name: "a/winner"}).status == 201
+    commit_stray(site, 0)
+    assert site.get().headers[name] == "a/winner"
+    assert site.get(without=(2, 3)).status == 503
+
+
+def test_equal_bodies_that_were_committed_as_one_write_stay_readable(site):
+    stamp = {"x-timestamp": SystemClock().now().internal}
+    for index in range(4):
+        site.interrupted_put(ONE, prepared={index}, headers=stamp | {"x-object-meta-a": str(index)})
+    for index in range(4):
+        commit_stray(site, index)
+    assert site.get().body == ONE
+
+
+def test_a_post_on_some_drives_does_not_divide_a_prepared_write(site):
+    site.put(OLD)
+    stamp = {"x-timestamp": SystemClock().now().internal}
+    with site.away(2, 3):
+        assert site.proxy.post(site.path, {"x-object-meta-a": "b", "content-type": "a/b"}).status == 503
+    site.interrupted_put(ONE, prepared={0, 1, 2, 3}, headers=stamp)
+    assert site.get().body == ONE
 
 
 def test_a_read_that_lacks_fragments_does_not_fall_back_to_the_losing_write(site):
