@@ -67,10 +67,14 @@ class DatabaseChangeTracker:
 
     again_s: The time from a change until an up-to-date database first becomes due; 0 means never.
     settled_s: A wall-clock time. An earlier process found every database up to date that has not changed since then.
+    started_s: The wall-clock time at which this process started. No earlier process has repeated a later change.
     """
 
-    def __init__(self, limit: int = REMEMBERED_MAX, again_s: float = 0.0, settled_s: float = 0.0) -> None:
+    def __init__(
+        self, limit: int = REMEMBERED_MAX, again_s: float = 0.0, settled_s: float = 0.0, started_s: float = math.inf
+    ) -> None:
         self._limit = limit
+        self._started_ns = started_s * 1e9
         self._again_s = again_s
         self._clean_pass_ns = (settled_s - 1.0) * 1e9
         self._signatures: dict[str, FileSignature] = {}
@@ -121,11 +125,13 @@ class DatabaseChangeTracker:
         if abs(age_s) * 1e9 < _TICK_NS:
             return
         if location.directory in self._signatures or len(self._signatures) < self._limit:
-            pending = None if self.is_unchanged(location, before) else self._due_s.get(location.directory)
+            has_changed = not self.is_unchanged(location, before)
+            pending = self._due_s.get(location.directory) if has_changed else None
+            is_first = has_changed and before.newest_ns >= self._started_ns
             self._signatures[location.directory] = before
             if self._again_s:
-                # A wait that depends only on the age needs no history, and a restart does not reset it.
-                wait_s = max(self._again_s, age_s * (AGE_FACTOR - 1)) * AGE_FACTOR**rank
+                # Later waits depend only on the age, so they need no history, and a restart does not reset them.
+                wait_s = max(self._again_s, 0 if is_first else age_s * (AGE_FACTOR - 1)) * AGE_FACTOR**rank
                 self._due_s[location.directory] = now_s, min(now_s + wait_s, pending[1] if pending else math.inf)
 
     def forget_others(self, directories: set[str]) -> None:

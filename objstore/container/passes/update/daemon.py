@@ -259,7 +259,9 @@ def factory(surroundings: DaemonContext[ContainerUpdaterSettings]) -> ContainerU
         surroundings.clock,
         settings.account_suppression_time,
         seen=DatabaseChangeTracker(
-            again_s=settings.tell_again_after, settled_s=_last_clean_pass_s(settings.recon_directory)
+            again_s=settings.tell_again_after,
+            settled_s=_last_clean_pass_s(settings.recon_directory),
+            started_s=surroundings.clock.now().seconds,
         ),
         is_handoff=lambda device, partition: belongs_elsewhere(containers.current, addresses, port, device, partition),
         rank=lambda device, partition: rank_of(containers.current, addresses, port, device, partition),

@@ -312,6 +312,16 @@ def test_changes_of_a_database_do_not_postpone_its_repeated_report():
     assert not seen.is_due(location, 1064)
 
 
+@pytest.mark.parametrize(("started_s", "is_due"), [(900, True), (1100, False)], ids=["running", "restarted"])
+def test_the_first_repeat_takes_one_interval_however_late_a_pass_finds_the_change(started_s, is_due):
+    location, signature = Location("/d", CONTAINERS, "1", "0" * 32), FileSignature((), 1000 * 10**9)
+    seen = DatabaseChangeTracker(again_s=60.0, started_s=started_s)
+    seen.remember(location, signature, 1300)
+    assert seen.is_due(location, 1360) is is_due
+    seen.remember(location, signature, 1360)
+    assert not seen.is_due(location, 2000)
+
+
 def test_what_was_noted_by_a_clock_that_went_back_is_due():
     location = Location("/d", CONTAINERS, "1", "0" * 32)
     seen = DatabaseChangeTracker(again_s=60.0)
