@@ -125,7 +125,14 @@ def repairs(scheme: ErasureScheme, state: ObjectState, own: ReplicaLocation, par
             found.append(Repair(member, fragment, True, True))
         elif may_rebuild and index not in state.indexes(newest):
             found.append(Repair(member, fragment, is_own_share, True))
+        elif may_rebuild and member.id == own.id and _is_on_its_member(state, index):
+            # Digests leave out the index, so the other member of this moving replica sees no reason to copy it.
+            found.append(Repair(member, fragment, False, True))
     return found
+
+
+def _is_on_its_member(state: ObjectState, index: int) -> bool:
+    return any(index_of(each) == index and state.has_own(each, state.newest) for each in state.members)
 
 
 def surplus(state: ObjectState, own: ReplicaLocation) -> list[tuple[Fragment, ReplicaLocation]]:
