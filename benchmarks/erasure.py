@@ -5,7 +5,7 @@
     small      CPU time of a PUT and a GET of 4 KiB, in turns with a new cluster that has three replicas
     degraded   CPU time and duration of a GET of 64 MiB without the drive of its first data fragment
     range      the bytes that the proxy fetches for 64 KiB of an object of 1 GiB, within a segment and across two
-    disk       the growth of the drives for objects of 1 MiB, as a ratio to (k+m)/k times their size
+    disk       the growth of drives that hold data, for objects of 1 MiB, as a ratio to (k+m)/k times their size
     memory     the proxy's peak memory during a PUT and a GET of 64 MiB and of 5 GiB
 
 `python -m benchmarks.beside --drives 4 --erasure 2+2 --only put-64m,get-64m` compares large transfers with MinIO.
@@ -20,13 +20,14 @@ import shutil
 import statistics
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TextIO
 
-from benchmarks.beside import BUCKET, CASES, CPU, LARGE_BYTES, LATENCY, USER, Api, Server, own_cluster, s3
+from benchmarks.beside import BUCKET, CASES, CPU, LARGE_BYTES, LATENCY, REST_S, USER, Api, Server, own_cluster, s3
 from benchmarks.footprint import disk_bytes
 from benchmarks.load import MIB, LoadError, run
 from objstore.config.cluster import load_cluster
@@ -38,7 +39,9 @@ GIB = 1024 * MIB
 RANGE_BYTES = 64 * 1024
 _CASES = {case.name: case for case in CASES}
 _RANGE_REQUESTS = 50
-_DISK_OBJECTS = 500
+_DISK_OBJECTS, _PARTITION_OBJECTS = 500, 3000
+_UNPACKED_BYTES = 68 * 1024
+"""A fragment of this size is stored as a file."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +115,10 @@ def ranges(site: Site, options: argparse.Namespace) -> Iterator[str]:
 
 def disk(site: Site, options: argparse.Namespace) -> Iterator[str]:
     count, scheme = max(4, int(_DISK_OBJECTS * options.scale)), options.scheme
+    # Each partition has a directory and its hashes, however many objects it holds. These objects create them.
+    first = [f"/partitions/{number}" for number in range(int(_PARTITION_OBJECTS * options.scale))]
+    run(site.api.small("PUT", first, bytes(_UNPACKED_BYTES * scheme.data_fragments)))
+    time.sleep(REST_S * options.scale)
     before = disk_bytes(site.drives)
     run(site.api.large("PUT", [f"/disk/{number}" for number in range(count)], MIB))
     grown = (disk_bytes(site.drives) - before) / count / MIB
