@@ -211,6 +211,7 @@ class BulkAccess:
 
 def is_written_since(row: bytes, since_ns: int) -> bool:
     """Returns whether a record of the row may have been written at or after a wall-clock time."""
+    # entries_of() would decode every name, and the recovery after a crash calls this for every row of the index.
     at = 0
     while at < len(row):
         _, _, _, written_ticks, name_size = ENTRY.unpack_from(row, at)
