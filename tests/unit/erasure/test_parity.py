@@ -17,9 +17,17 @@ def test_a_writable_segment_gets_the_fragments_of_the_library(ec_type, data, ext
     segment = random.Random(data).randbytes(scheme.segment_size)
     direct, by_library, buffer = Encoder(scheme), Encoder(scheme), bytearray(segment)
     fragments = direct.encode(buffer)
-    assert fragments[0].payload[0].obj is buffer
+    assert fragments[0].payload.obj is buffer
     assert [*map(bytes, fragments)] == [*map(bytes, by_library.encode(segment))]
     assert (direct.archive_crcs, buffer) == (by_library.archive_crcs, segment)
+
+
+def test_an_encoder_that_reuses_its_parity_buffer_gives_the_same_fragments():
+    scheme = ErasureScheme(2, 2, segment_size=1000)
+    reusing, plain = Encoder(scheme, reuses_parity=True), Encoder(scheme)
+    for number, size in enumerate((1000, 1000, 7)):
+        segment = random.Random(number).randbytes(size)
+        assert [*map(bytes, reusing.encode(bytearray(segment)))] == [*map(bytes, plain.encode(segment))]
 
 
 def test_a_segment_that_needs_padding_is_left_to_the_library():
