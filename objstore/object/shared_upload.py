@@ -37,12 +37,18 @@ class MemoryFilePool:
     def borrowed(self) -> Iterator[MemoryFile | None]:
         """Provides a file, or None if too many are in use or the kernel has none to give."""
         self._left -= 1
+        file = None
         try:
             file = None if self._left < 0 else self._idle.pop() if self._idle else self._create()
             yield file
+        except BaseException:
+            # The file is not reused, because its sender may still write to it. The error's traceback refers to it,
+            # and would keep it until the next garbage collection.
+            if file is not None:
+                file.close()
+            raise
         finally:
             self._left += 1
-        # The file of a failed upload is not reused, because its sender may still write to it.
         if file is not None:
             self._idle.append(file)
             self._cancel_expiry()

@@ -12,7 +12,7 @@ import re
 import secrets
 import weakref
 
-from objstore.runtime.host.kernel import memfd_create, use_huge_pages
+from objstore.runtime.host.kernel import memfd_create, replace_mapping, use_huge_pages
 
 _PREFIX = "objstore-"
 _ADDRESS = re.compile(r"([0-9]{1,10})/([0-9]{1,10})/([0-9a-f]{32})")
@@ -28,11 +28,19 @@ class MemoryFile:
         """Blocks. Raises OSError."""
         name = secrets.token_hex(16)
         fd = memfd_create(_PREFIX + name)
-        weakref.finalize(self, os.close, fd).atexit = False
+        self._close_fd = weakref.finalize(self, os.close, fd)
+        self._close_fd.atexit = False
         os.ftruncate(fd, size_bytes)
         use_huge_pages(fd, size_bytes)
-        self.view = memoryview(mmap.mmap(fd, size_bytes, prot=mmap.PROT_READ))
+        self._region = mmap.mmap(-1, size_bytes, mmap.MAP_PRIVATE)
+        replace_mapping(self._region, fd)
+        self.view = memoryview(self._region).toreadonly()
         self.address = f"{os.getpid()}/{fd}/{name}"
+
+    def close(self) -> None:
+        """Closes and unmaps the file now. Remaining views read zeros, and another process keeps its own mapping."""
+        self._close_fd()
+        replace_mapping(self._region, None)
 
 
 def open_memory_file(address: str, wanted_bytes: int) -> tuple[mmap.mmap, int] | None:

@@ -1,0 +1,29 @@
+"""The pool of files in memory frees what it does not reuse."""
+
+from pathlib import Path
+
+import pytest
+
+from objstore.core.errors import ClientDisconnected
+from objstore.object import shared_upload
+from objstore.runtime.shared_memory import memory_file
+from objstore.runtime.shared_memory.memory_file import open_memory_file
+
+
+@pytest.fixture
+def pool(monkeypatch):
+    monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: None)
+    monkeypatch.setattr(shared_upload, "_CREATION_S", 60.0)
+    return shared_upload.MemoryFilePool()
+
+
+def test_the_file_of_a_failed_upload_is_freed_while_a_block_is_still_referenced(pool):
+    with pytest.raises(ClientDisconnected), pool.borrowed() as file:
+        block, (sender, _) = file.view[:4], open_memory_file(file.address, 4)
+        raise ClientDisconnected("the body ended")
+    with sender:
+        sender[:] = b"late"
+    name = file.address.rpartition("/")[2]
+    assert name not in Path("/proc/self/maps").read_text()
+    assert not any(name in link.resolve().name for link in Path("/proc/self/fd").iterdir())
+    assert block == bytes(4)
