@@ -57,11 +57,16 @@ class MemoryFilePool:
     def _create(self) -> MemoryFile | None:
         if green.monotonic() < self._retry_at_s:
             return None
+        is_queued = self._thread.busy > 0
+        job = self._thread.start(MemoryFile, BLOCK_COUNT * BLOCK_BYTES)
         try:
             with green.deadline(_CREATION_S):
-                return self._thread.run(MemoryFile, BLOCK_COUNT * BLOCK_BYTES)
+                return job.join()
         except (OSError, green.TimedOut):
-            self._retry_at_s = green.monotonic() + RETRY_S
+            job.cancel()
+            # In a burst of uploads, the time runs out in the queue although the kernel has pages to give.
+            if job.error is not None or not is_queued:
+                self._retry_at_s = green.monotonic() + RETRY_S
             return None
 
 

@@ -1,5 +1,6 @@
-"""The pool of files in memory frees what it does not reuse."""
+"""What the pool of files in memory does after a failed upload or a late creation."""
 
+import threading
 from pathlib import Path
 
 import pytest
@@ -27,3 +28,19 @@ def test_the_file_of_a_failed_upload_is_freed_while_a_block_is_still_referenced(
     assert name not in Path("/proc/self/maps").read_text()
     assert not any(name in link.resolve().name for link in Path("/proc/self/fd").iterdir())
     assert block == bytes(4)
+
+
+@pytest.mark.parametrize("is_queued", [True, False], ids=["behind another file", "alone"])
+def test_a_timeout_suspends_creation_only_if_one_file_took_all_the_time(pool, monkeypatch, is_queued):
+    def gets_file(timeout_s):
+        monkeypatch.setattr(shared_upload, "_CREATION_S", timeout_s)
+        with pool.borrowed() as file:
+            return file is not None
+
+    resumed = threading.Event()
+    monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: resumed.wait(60))
+    if is_queued:
+        pool._thread.start(resumed.wait, 60)
+    assert not gets_file(0.001)
+    resumed.set()
+    assert gets_file(60.0) == is_queued
