@@ -11,7 +11,7 @@ from objstore.http.server.input import RequestInput
 from objstore.object.upload import KEPT_S, LARGE_AT_ONCE
 from objstore.runtime import green
 from objstore.runtime.net.interfaces import local_addresses
-from objstore.runtime.shared_memory.memory_file import MemoryFile
+from objstore.runtime.shared_memory.memory_file import SharedMemoryFile
 from objstore.wire.object_put import FramedBody
 from objstore.wire.shared_upload import BLOCK_COUNT
 
@@ -23,18 +23,18 @@ _CREATION_S = 0.25
 """The longest time for which a 100 Continue waits while the kernel looks for huge pages."""
 
 
-class MemoryFilePool:
+class SharedMemoryFilePool:
     """The files that one process offers to senders. They are reused, because new pages cost more than filling them."""
 
     def __init__(self, count_max: int = LARGE_AT_ONCE) -> None:
         self._left = count_max
-        self._idle: list[MemoryFile] = []
+        self._idle: list[SharedMemoryFile] = []
         self._thread = green.ThreadPool(1)
         self._retry_at_s = 0.0
         self._cancel_expiry: Callable[[], None] = lambda: None
 
     @contextmanager
-    def borrowed(self) -> Iterator[MemoryFile | None]:
+    def borrowed(self) -> Iterator[SharedMemoryFile | None]:
         """Provides a file, or None if too many are in use or the kernel has none to give."""
         self._left -= 1
         file = None
@@ -54,11 +54,11 @@ class MemoryFilePool:
             self._cancel_expiry()
             self._cancel_expiry = green.call_after(KEPT_S, self._idle.clear)
 
-    def _create(self) -> MemoryFile | None:
+    def _create(self) -> SharedMemoryFile | None:
         if green.monotonic() < self._retry_at_s:
             return None
         is_queued = self._thread.busy > 0
-        job = self._thread.start(MemoryFile, BLOCK_COUNT * BLOCK_BYTES)
+        job = self._thread.start(SharedMemoryFile, BLOCK_COUNT * BLOCK_BYTES)
         try:
             with green.deadline(_CREATION_S):
                 return job.join()
@@ -70,7 +70,7 @@ class MemoryFilePool:
             return None
 
 
-MEMORY_FILES = MemoryFilePool()
+MEMORY_FILES = SharedMemoryFilePool()
 _own_addresses = cache(local_addresses)
 
 
@@ -79,7 +79,7 @@ def is_worth_sharing(length: int, sender_ip: str) -> bool:
     return length >= BLOCK_BYTES and sender_ip.removeprefix("::ffff:") in _own_addresses()
 
 
-def shared_blocks(file: MemoryFile, framed: FramedBody, body: RequestInput, length: int) -> Iterator[memoryview]:
+def shared_blocks(file: SharedMemoryFile, framed: FramedBody, body: RequestInput, length: int) -> Iterator[memoryview]:
     """Yields the object's blocks. The sender may overwrite each as soon as the caller asks for the next.
 
     An empty block stands for progress within a block, so that the caller can enforce its deadline.

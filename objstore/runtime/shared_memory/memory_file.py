@@ -18,7 +18,7 @@ _PREFIX = "objstore-"
 _ADDRESS = re.compile(r"([0-9]{1,10})/([0-9]{1,10})/([0-9a-f]{32})")
 
 
-class MemoryFile:
+class SharedMemoryFile:
     """A file in huge pages, because direct I/O from small ones is slower. It is closed with its last reference.
 
     address: The text that open_memory_file() takes.
@@ -44,7 +44,7 @@ class MemoryFile:
 
 
 def open_memory_file(address: str, wanted_bytes: int) -> tuple[mmap.mmap, int] | None:
-    """Maps up to wanted_bytes of another process's MemoryFile for writing, and returns the mapping and the file's size.
+    """Maps up to wanted_bytes of another process's SharedMemoryFile for writing, and returns the mapping and the file's size.
 
     Returns None if the address names no such file within reach.
     """

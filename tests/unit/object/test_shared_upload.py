@@ -15,7 +15,7 @@ from objstore.runtime.shared_memory.memory_file import open_memory_file
 def pool(monkeypatch):
     monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: None)
     monkeypatch.setattr(shared_upload, "_CREATION_S", 60.0)
-    return shared_upload.MemoryFilePool()
+    return shared_upload.SharedMemoryFilePool()
 
 
 def test_the_file_of_a_failed_upload_is_freed_while_a_block_is_still_referenced(pool):

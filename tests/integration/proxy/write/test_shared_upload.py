@@ -28,7 +28,7 @@ def offered(monkeypatch):
     addresses, blocks = [], put_body.shared_blocks
     monkeypatch.setattr(shared_upload, "BLOCK_BYTES", BLOCK)
     monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: None)
-    monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.MemoryFilePool())
+    monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.SharedMemoryFilePool())
     monkeypatch.setattr(put_body, "shared_blocks", lambda *given: addresses.append(given[0].address) or blocks(*given))
     return addresses
 
@@ -71,7 +71,7 @@ def test_servers_whose_memory_is_out_of_reach_get_the_object_through_the_socket(
 
 
 def test_uploads_beyond_the_limit_use_the_socket(nodes, offered, monkeypatch):
-    monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.MemoryFilePool(1))
+    monkeypatch.setattr(put_body, "MEMORY_FILES", shared_upload.SharedMemoryFilePool(1))
     put_and_read(nodes.proxy())
     assert (len(offered), stored_count(nodes)) == (1, nodes.node_count)
 

@@ -1,4 +1,4 @@
-"""Another process can write to a MemoryFile, and an address gives access to nothing else."""
+"""Another process can write to a SharedMemoryFile, and an address gives access to nothing else."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from objstore.runtime.shared_memory import memory_file
-from objstore.runtime.shared_memory.memory_file import MemoryFile, open_memory_file
+from objstore.runtime.shared_memory.memory_file import SharedMemoryFile, open_memory_file
 
 SIZE = 4 << 20
 
@@ -15,10 +15,10 @@ SIZE = 4 << 20
 @pytest.fixture
 def file(monkeypatch):
     try:
-        return MemoryFile(SIZE)
+        return SharedMemoryFile(SIZE)
     except OSError:  # This kernel has no huge pages to give.
         monkeypatch.setattr(memory_file, "use_huge_pages", lambda *_: None)
-        return MemoryFile(SIZE)
+        return SharedMemoryFile(SIZE)
 
 
 def test_the_owner_sees_what_another_process_writes(file):
