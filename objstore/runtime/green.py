@@ -318,8 +318,8 @@ def event_sources() -> EventSources:
     """Returns the long-lived descriptors of this thread's hub."""
     hub = _get_hub()
     if not hasattr(hub, "sources"):
-        hub.sources = EventSources()
-        on_readable(hub.sources.epoll.fileno(), lambda: hub.sources.dispatch(hub.sources.poll(0)))
+        nested = hub.sources = EventSources()
+        on_readable(nested.epoll.fileno(), lambda: nested.dispatch(nested.poll(0)))
     sources: EventSources = hub.sources
     return sources
 
@@ -583,5 +583,14 @@ class _Waker:
                 _log.debug("a task ended with %r", error)
 
 
-os.register_at_fork(after_in_child=lambda: setattr(_Waker, "_instance", None))
+def _forget_parent() -> None:
+    """Runs after a fork. A plug-in may have created the hub, and processes that share an epoll lose edges."""
+    _Waker._instance, hub = None, getattr(eventlet.hubs._threadlocal, "hub", None)
+    if type(hub) is Hub:
+        hub.renew_sources()
+    elif hub is not None:
+        vars(hub).pop("sources", None)
+
+
+os.register_at_fork(after_in_child=_forget_parent)
 monotonic = time.monotonic

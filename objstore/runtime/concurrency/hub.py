@@ -57,15 +57,18 @@ class Hub(epolls.Hub):  # type: ignore[misc]  # eventlet has no type annotations
 
     def __init__(self) -> None:
         super().__init__()
+        self.soon: list[Callable[[], object]] = []
+        self.renew_sources()
+
+    def renew_sources(self) -> None:
         self.sources = EventSources()
         self.sources.add(self.poll.fileno(), EPOLLIN, lambda _: self.wait(0))
         self.poll_sources = self.sources.poll
-        self.soon: list[Callable[[], object]] = []
 
     def run(self, *_: object, **__: object) -> None:
         """Alternates between due calls and events. The arguments are the result of a green thread that has ended."""
         self.running, self.stopping = True, False
-        dispatch, clock = self.sources.dispatch, self.clock
+        clock = self.clock
         try:
             while not self.stopping:
                 while self.closed:
@@ -79,7 +82,7 @@ class Hub(epolls.Hub):  # type: ignore[misc]  # eventlet has no type annotations
                     self.fire_timers(clock())
                     self.prepare_timers()
                     timeout_s = max(0.0, self.timers[0][0] - clock()) if self.timers else _IDLE_S
-                dispatch(self.poll_sources(0.0 if self.soon else timeout_s))
+                self.sources.dispatch(self.poll_sources(0.0 if self.soon else timeout_s))
         finally:
             self.running = self.stopping = False
 

@@ -1,6 +1,8 @@
 """Calls, timers, watches and eventlet's listeners take turns, on objstore's hub and on eventlet's own."""
 
 import socket
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
@@ -45,3 +47,16 @@ def test_a_failing_call_does_not_keep_the_next_from_running(caplog):
     green.call_soon(done.set)
     done.wait(20)
     assert "ZeroDivisionError" in caplog.text
+
+
+def test_a_child_does_not_share_the_epoll_of_a_hub_that_existed_before_the_fork():
+    code = """
+import os, select
+from objstore.runtime import green
+sources, fd = green.event_sources(), os.eventfd(1)
+if not os.fork():
+    green.event_sources().add(fd, select.EPOLLIN, print)
+    os._exit(0)
+assert os.wait()[1] == 0 and sources.poll(0) == []
+"""
+    subprocess.run([sys.executable, "-c", code], check=True)
