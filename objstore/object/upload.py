@@ -73,8 +73,15 @@ class BufferPool:
         self._large_left -= is_large
         try:
             first, second = self._take(size_bytes), self._take(size_bytes)
-            yield first, second
-            # The buffers of a failed upload are not reused, because a thread may still be using them.
+            try:
+                yield first, second
+            except BaseException:
+                # The buffers are not reused, because a thread may still be using them. The error's traceback would keep
+                # their pages until the next garbage collection.
+                for block in (first, second):
+                    assert isinstance(block.obj, mmap.mmap)
+                    block.obj.madvise(mmap.MADV_DONTNEED)
+                raise
             self._give(first)
             self._give(second)
             self._cancel_expiry()

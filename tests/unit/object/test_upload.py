@@ -113,3 +113,10 @@ def test_a_long_upload_ends_in_a_native_thread(tmp_path):
             intake.commit(ts(second), {}, None, False)
     own = threading.get_ident()
     assert [thread == own for thread in engine.threads] == [False, False]
+
+
+def test_a_failed_upload_frees_its_pages_although_its_buffers_are_still_referenced():
+    with pytest.raises(OSError), BufferPool().pair(PAGE, None) as (first, second):
+        first[0] = second[0] = 1
+        raise OSError
+    assert (first[0], second[0]) == (0, 0)
