@@ -44,7 +44,7 @@ class SharedMemoryFile:
 
 
 def open_memory_file(address: str, wanted_bytes: int) -> tuple[mmap.mmap, int] | None:
-    """Maps up to wanted_bytes of another process's SharedMemoryFile for writing, and returns the mapping and the file's size.
+    """Maps up to wanted_bytes of another process's file for writing, and returns the mapping and the file's size.
 
     Returns None if the address names no such file within reach.
     """
