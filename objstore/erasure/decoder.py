@@ -11,7 +11,7 @@ agree on the identity of their write. Fragments that Swift has written or rebuil
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from objstore.erasure.header import (
@@ -25,7 +25,11 @@ from objstore.erasure.header import (
 )
 from objstore.erasure.layout import Layout
 from objstore.erasure.library import driver_of
+from objstore.erasure.parity import coder_of
 from objstore.runtime.checksum import crc32c
+
+_DIRECT_BYTES_MIN = 1 << 14
+"""For smaller payloads, the copies of the library cost less than building a coder."""
 
 
 class VerifiedFragment(NamedTuple):
@@ -44,13 +48,14 @@ class Decoder:
     in order, and once for each unless the call fails. All methods raise BadFragment.
     """
 
-    __slots__ = ("_etag", "_hashed_count", "_md5", "layout")
+    __slots__ = ("_etag", "_hashed_count", "_md5", "_restored", "layout")
 
     def __init__(self, layout: Layout, etag: str) -> None:
         self.layout = layout
         self._etag = etag
         self._md5: hashlib._Hash | None = None
         self._hashed_count = 0
+        self._restored = bytearray()
 
     def verify(self, number: int, index: int, data: Buffer) -> VerifiedFragment:
         """Verifies the fragment of a segment from the archive with this index."""
@@ -64,19 +69,14 @@ class Decoder:
         return VerifiedFragment(index, number, identity, data)
 
     def decode(self, fragments: Sequence[VerifiedFragment]) -> list[memoryview]:
-        """Returns a segment in pieces. They are views of the data fragments, as far as those are given."""
+        """Returns a segment in pieces. They are views of the data fragments, or valid until the next call."""
         identity, number = self._identity(fragments), fragments[0].number
         size, count = self.layout.segment_size(number), len(fragments)
-        data: dict[int, Buffer] = {each.fragment_index: each.data for each in fragments}
-        if missing := [index for index in range(count) if index not in data]:
-            # Rebuilding only the missing fragments takes fewer copies than the library's decode().
-            data.update(zip(missing, self._rebuilt(fragments, missing), strict=True))
-        step = len(data[0]) - HEADER_BYTES
-        pieces = [
-            memoryview(data[index])[HEADER_BYTES : HEADER_BYTES + size - index * step]
-            for index in range(count)
-            if index * step < size
-        ]
+        payloads = {each.fragment_index: memoryview(each.data)[HEADER_BYTES:] for each in fragments}
+        if missing := [index for index in range(count) if index not in payloads]:
+            payloads.update(zip(missing, self._missing_payloads(fragments, payloads, missing), strict=True))
+        step = len(payloads[0])
+        pieces = [payloads[index][: size - index * step] for index in range(count) if index * step < size]
         if self._md5 is not None or not _are_sealed(fragments):
             self._verify_segment(number, pieces, identity)
         return pieces
@@ -102,6 +102,19 @@ class Decoder:
         if len(identities) > 1:
             raise BadFragment(None, number, "belongs to another write")
         return identities.pop() if identities else None
+
+    def _missing_payloads(
+        self, fragments: Sequence[VerifiedFragment], payloads: Mapping[int, memoryview], missing: list[int]
+    ) -> list[memoryview]:
+        sources = tuple(sorted(payloads))
+        given = [payloads[index] for index in sources]
+        is_direct = len(given[0]) >= _DIRECT_BYTES_MIN and not any(each.readonly for each in given)
+        if is_direct and (coder := coder_of(self.layout.scheme, sources, tuple(missing))) is not None:
+            if len(self._restored) != len(missing) * len(given[0]):
+                self._restored = bytearray()
+            return coder.compute(given, self._restored)
+        # Rebuilding only the missing fragments takes fewer copies than the library's decode().
+        return [memoryview(each)[HEADER_BYTES:] for each in self._rebuilt(fragments, missing)]
 
     def _rebuilt(self, fragments: Sequence[VerifiedFragment], indexes: list[int]) -> list[bytes]:
         try:

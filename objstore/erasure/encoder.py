@@ -9,7 +9,7 @@ from typing import NamedTuple
 from objstore.core.policy import ErasureScheme
 from objstore.erasure.header import HEADER_BYTES, Buffer, sealed_header, write_identity
 from objstore.erasure.library import driver_of
-from objstore.erasure.parity import parity_coder_of
+from objstore.erasure.parity import parity_coder_of, split
 from objstore.runtime.checksum import EMPTY, combined, crc32c
 
 
@@ -76,7 +76,8 @@ def _sealed(
     """Returns the fragments of a segment and the CRC32Cs of their payloads."""
     view = memoryview(segment)
     if len(view) == scheme.segment_size and not view.readonly and (coder := parity_coder_of(scheme)):
-        headers, payloads = _full_headers(scheme), coder.payloads(view, parity)
+        headers, payloads = _full_headers(scheme), split(view, scheme.data_fragments)
+        payloads += coder.compute(payloads, parity)
     else:
         headers = driver_of(scheme).encode(bytes(segment))
         payloads = [memoryview(fragment)[HEADER_BYTES:] for fragment in headers]

@@ -1,4 +1,4 @@
-"""Computes the parity of a large segment with the ISA-L that pyeclib has loaded, without copying the segment.
+"""Computes large fragments from others with the ISA-L that pyeclib has loaded, without copying them.
 
 pyeclib copies its input three times, which costs more than the arithmetic. The coefficients still come from pyeclib,
 and a coder is used only if it reproduces pyeclib's fragments for a sample.
@@ -9,7 +9,8 @@ from __future__ import annotations
 import ctypes
 import hashlib
 import re
-from functools import cache
+from collections.abc import Sequence
+from functools import cache, lru_cache
 from pathlib import Path
 
 from objstore.core.policy import ErasureScheme
@@ -23,59 +24,76 @@ _SAMPLE_BYTES = 1031
 _LIBRARY = re.compile(r" (/.*/libisal(?:-\w+)?\.so[.0-9]*)$", re.MULTILINE)
 
 
-class ParityCoder:
-    """The coder of one scheme. Any thread may use it."""
+class PayloadCoder:
+    """Computes the payloads with some indexes from those with k others. Any thread may use it."""
 
-    def __init__(self, library: ctypes.CDLL, scheme: ErasureScheme) -> None:
-        self._data_count, self._parity_count = count, _ = scheme.data_fragments, scheme.parity_fragments
-        # The code is linear, so the parity of the identity matrix is the matrix of its coefficients.
-        identity = bytes(row == column for row in range(count) for column in range(count))
-        coefficients = b"".join([each[:count] for each in _parity_by_driver(scheme, identity)])
-        self._tables = ctypes.create_string_buffer(_TABLE_BYTES * len(coefficients))
-        library.ec_init_tables(count, self._parity_count, coefficients, self._tables)
+    def __init__(
+        self, library: ctypes.CDLL, scheme: ErasureScheme, sources: Sequence[int], targets: Sequence[int]
+    ) -> None:
+        self._counts = count, _ = len(sources), len(targets)
+        # The code is linear, so its result for the identity matrix is the matrix of its coefficients.
+        driver = driver_of(scheme)
+        units = [bytearray(driver.encode(bytes(count * count))[index]) for index in sources]
+        for column, unit in enumerate(units):
+            unit[HEADER_BYTES + column] = 1
+        rows = [driver.reconstruct([*map(bytes, units)], [index])[0][HEADER_BYTES:][:count] for index in targets]
+        self._tables = ctypes.create_string_buffer(_TABLE_BYTES * count * len(targets))
+        library.ec_init_tables(*self._counts, b"".join(rows), self._tables)
         self._encode = library.ec_encode_data
 
-    def payloads(self, segment: memoryview, buffer: bytearray | None = None) -> list[memoryview]:
-        """Returns the payloads of all fragments, by index. Those of the data fragments are views of the segment.
+    def compute(self, payloads: Sequence[memoryview], buffer: bytearray | None = None) -> list[memoryview]:
+        """Returns the targets' payloads.
 
-        segment: A writable buffer, which is not changed. Its size must be a multiple of the number of data fragments.
-        buffer: Receives the parity. It must be empty, or have served a segment of the same size.
+        payloads: Those of the sources, in writable buffers of equal size. They are not changed.
+        buffer: Receives the result. It must be empty, or have served a result of the same size.
         """
-        size, rest = divmod(len(segment), self._data_count)
-        assert size and not rest
-        buffer = bytearray() if buffer is None else buffer
-        if not buffer:
-            buffer += bytes(size * self._parity_count)
-        assert len(buffer) == size * self._parity_count
-        parity = memoryview(buffer)
-        sources, targets = _pointers(segment, size), _pointers(parity, size)
-        self._encode(size, self._data_count, self._parity_count, self._tables, sources, targets)
-        return [whole[start : start + size] for whole in (segment, parity) for start in range(0, len(whole), size)]
+        size, (source_count, target_count) = len(payloads[0]), self._counts
+        if buffer is None:
+            buffer = bytearray(size * target_count)
+        elif not buffer:
+            buffer += bytes(size * target_count)
+        if len(buffer) != size * target_count or [*map(len, payloads)] != [size] * source_count:
+            raise ValueError("the buffers do not have the same size")
+        results = split(memoryview(buffer), target_count)
+        self._encode(size, source_count, target_count, self._tables, _pointers(payloads), _pointers(results))
+        return results
+
+
+@lru_cache(maxsize=256)
+def coder_of(scheme: ErasureScheme, sources: tuple[int, ...], targets: tuple[int, ...]) -> PayloadCoder | None:
+    """Returns the coder for these fragment indexes, or None if only pyeclib can compute them."""
+    if not scheme.ec_type.startswith("isa_l_rs"):
+        return None
+    sample = hashlib.shake_128().digest(_SAMPLE_BYTES * scheme.data_fragments)
+    expected = [memoryview(bytearray(each[HEADER_BYTES:])) for each in driver_of(scheme).encode(sample)]
+    try:
+        coder = PayloadCoder(_library(), scheme, sources, targets)
+    except (OSError, AttributeError):
+        return None
+    found = coder.compute([expected[index] for index in sources])
+    return coder if found == [expected[index] for index in targets] else None
 
 
 @cache
-def parity_coder_of(scheme: ErasureScheme) -> ParityCoder | None:
-    """Returns the coder for a scheme's whole segments, or None if only pyeclib can encode them."""
-    if not scheme.ec_type.startswith("isa_l_rs") or scheme.segment_size % scheme.data_fragments:
-        return None
-    sample = hashlib.shake_128().digest(_SAMPLE_BYTES * scheme.data_fragments)
-    expected = _parity_by_driver(scheme, sample)
-    try:
-        loaded = _LIBRARY.search(Path("/proc/self/maps").read_text(errors="surrogateescape"))
-        if loaded is None:
-            return None
-        coder = ParityCoder(ctypes.CDLL(loaded[1]), scheme)
-    except (OSError, AttributeError):
-        return None
-    found = coder.payloads(memoryview(bytearray(sample)))[scheme.data_fragments :]
-    return coder if [*map(bytes, found)] == expected else None
+def parity_coder_of(scheme: ErasureScheme) -> PayloadCoder | None:
+    """Returns the coder for the parity of a scheme's whole segments, or None if only pyeclib can encode them."""
+    count, indexes = scheme.data_fragments, tuple(range(scheme.fragment_count))
+    return None if scheme.segment_size % count else coder_of(scheme, indexes[:count], indexes[count:])
 
 
-def _parity_by_driver(scheme: ErasureScheme, data: bytes) -> list[bytes]:
-    return [fragment[HEADER_BYTES:] for fragment in driver_of(scheme).encode(data)[scheme.data_fragments :]]
+def split(whole: memoryview, count: int) -> list[memoryview]:
+    """Cuts a buffer into pieces of equal size."""
+    size = len(whole) // count
+    return [whole[start : start + size] for start in range(0, len(whole), size)]
 
 
-def _pointers(buffer: memoryview, size: int) -> ctypes.Array[ctypes.c_void_p]:
-    """Returns the addresses of the buffer's consecutive pieces of this size."""
-    first = ctypes.addressof(ctypes.c_char.from_buffer(buffer))
-    return (ctypes.c_void_p * (len(buffer) // size))(*range(first, first + len(buffer), size))
+@cache
+def _library() -> ctypes.CDLL:
+    loaded = _LIBRARY.search(Path("/proc/self/maps").read_text(errors="surrogateescape"))
+    if loaded is None:
+        raise OSError("pyeclib has not loaded ISA-L")
+    return ctypes.CDLL(loaded[1])
+
+
+def _pointers(buffers: Sequence[memoryview]) -> ctypes.Array[ctypes.c_void_p]:
+    return (ctypes.c_void_p * len(buffers))(*map(ctypes.addressof, map(ctypes.c_char.from_buffer, buffers)))
