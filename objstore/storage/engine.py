@@ -205,6 +205,9 @@ class Batch(Protocol):
     def follow_up(self) -> Callable[[], None] | None:
         """After the batch, any slow work that a later write would do unless the caller runs it in the background."""
 
+    def expect(self, addresses: Sequence[ObjectAddress]) -> None:
+        """Names the objects of the following calls, so that the engine may look them up together."""
+
     def stat(self, address: ObjectAddress) -> StoredObject | Absent:
         """Returns an object with its body closed. Raises the errors of Engine.open()."""
 

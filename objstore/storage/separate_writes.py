@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import Absent, Engine, StoredObject
 
@@ -17,6 +19,9 @@ class SeparateWrites:
         self.post = engine.post
         self.delete = engine.delete
         self.commit_version = engine.commit_version
+
+    def expect(self, addresses: Sequence[ObjectAddress]) -> None:
+        """Does nothing, because each write looks its object up."""
 
     def stat(self, address: ObjectAddress) -> StoredObject | Absent:
         stored = self._open(address)

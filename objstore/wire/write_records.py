@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from objstore.core.http.headers import environ_key, header_name
@@ -52,6 +53,9 @@ _LEFT_OUT = frozenset({
 _CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE, NO_COMMIT)
 _NEEDS_HTTP = frozenset({"x-delete-at", "if-none-match"})
 _NOT_IN_HEADERS = re.compile("[^\x01-\x09\x0b\x0c\x0e-\xff]")
+RECENT_RECORDS = 256
+"""The number of records whose parsed values are kept. A commit repeats those of its fragment."""
+_path_of, _timestamp_of = lru_cache(RECENT_RECORDS)(backend_path), lru_cache(RECENT_RECORDS)(Timestamp.parse)
 
 
 class ObjectRecord(NamedTuple):
@@ -69,7 +73,7 @@ class ObjectRecord(NamedTuple):
         path, timestamp, order, crc, headers = fields
         if _NOT_IN_HEADERS.search("".join([*headers, *headers.values()])):
             raise ValueError("a header has a character that HTTP does not allow")
-        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp), _ORDERS[order], crc, headers)
+        return cls(_path_of(f"/{device}{path}", 5, 5), _timestamp_of(timestamp), _ORDERS[order], crc, headers)
 
     def row(self, policy_index: int, size: int) -> ContainerUpdate:
         """Returns the row of this write, whose body has the given size."""
@@ -89,7 +93,7 @@ class CommitRecord(NamedTuple):
     def parse(cls, device: str, fields: Any) -> CommitRecord:
         """Raises the errors of ObjectRecord.parse()."""
         path, timestamp = fields
-        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp))
+        return cls(_path_of(f"/{device}{path}", 5, 5), _timestamp_of(timestamp))
 
 
 def record_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str] | None:

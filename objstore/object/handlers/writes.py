@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core.errors import DomainError
@@ -31,7 +32,7 @@ from objstore.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_
 from objstore.wire.object_change import cleans_queue, if_delete_at
 from objstore.wire.object_lock import is_unchecked
 from objstore.wire.write_batches import DECLINED
-from objstore.wire.write_records import CommitRecord, ObjectRecord
+from objstore.wire.write_records import RECENT_RECORDS, CommitRecord, ObjectRecord
 
 _Write = tuple[ReceivedRecord, ObjectRecord | CommitRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
@@ -54,6 +55,7 @@ class RecordCommits:
     def __init__(self, context: ObjectContext, held: HeldRows) -> None:
         self._context = context
         self._held = held
+        self._address = lru_cache(maxsize=RECENT_RECORDS)(context.address)
         self._follow_ups: dict[tuple[str, int], Task] = {}
 
     def commit(self, lane: str, records: list[ReceivedRecord]) -> None:
@@ -124,7 +126,7 @@ class RecordCommits:
             return None
         elif not parsed.headers.get(ETAG) and (not is_erasure_coded or self._context.needs_archive_etag(policy_index)):
             return None
-        return record, parsed, self._context.address(parsed.path, policy_index)
+        return record, parsed, self._address(parsed.path, policy_index)
 
     def _commit(self, device: str, policy_index: int, writes: list[_Write]) -> Callable[[], None] | None:
         """Runs in a thread of the drive, and returns Batch.follow_up. The statuses are valid only if it returns."""
@@ -132,6 +134,7 @@ class RecordCommits:
         # The sync state is read first, as in ObjectContext.sync_headers().
         state = context.votes[policy_index].ballot(device)
         with context.engines[policy_index].batch(device, policy_index) as batch:
+            batch.expect([address for _, _, address in writes])
             for record, parsed, address in writes:
                 try:
                     if isinstance(parsed, CommitRecord):

@@ -13,6 +13,8 @@ from objstore.core.timestamp import Timestamp
 from objstore.storage.address import ObjectAddress
 from objstore.storage.drive import DriveDirectories
 
+ABORT_PREFIX = "abort-"
+
 
 class DeviceLayout(DriveDirectories):
     """The file engine's paths on the drive that is mounted at `path`."""
@@ -33,4 +35,4 @@ class DeviceLayout(DriveDirectories):
         return f"{self.promise(address)}-earlier"
 
     def abort(self, address: ObjectAddress, timestamp: Timestamp) -> str:
-        return f"{self.temporary(address.policy_index)}/abort-{address.hash_hex}-{timestamp.internal}"
+        return f"{self.temporary(address.policy_index)}/{ABORT_PREFIX}{address.hash_hex}-{timestamp.internal}"

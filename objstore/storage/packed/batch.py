@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, TypeVar
@@ -57,8 +57,9 @@ _WAITING_MAX = 256
 class RecordWrites:
     """The writes of one transaction. The constructor takes the log's lock, and finish() or abandon() releases it."""
 
-    def __init__(self, drive: PolicyDrive) -> None:
+    def __init__(self, drive: PolicyDrive, expected: Sequence[ObjectAddress] = ()) -> None:
         self._drive = drive
+        self._has_aborts: bool | None = None
         power = drive.log.power()
         self._shift = None if power is None else 32 - power
         self._files: dict[str, tuple[str, ...]] = {}
@@ -68,6 +69,9 @@ class RecordWrites:
         try:
             self._has_files = not drive.has_no_files()
             self._has_promises = drive.log.clock.monotonic() - self._transaction.view.head.promised_s < HELD_S
+            if len(expected) > 1:
+                with suppress(OSError):  # A damaged row must fail only its own write.
+                    self._transaction.look_up([bytes.fromhex(address.hash_hex) for address in expected])
         except BaseException:
             self._transaction.close()
             raise
@@ -109,7 +113,7 @@ class RecordWrites:
             not files and order is not WriteOrder.PROMISED and not (self._has_promises and self._promise(address))
         )
         is_prepare = fragment is not None and not fragment.is_committed
-        if is_prepare:
+        if is_prepare and self._may_have_aborts():
             admission = WriteAdmission(timestamp, order, self._drive.files.boot_time, fragment=fragment)
             refuse_aborted(self._drive.layout, address, admission)
         if not is_plain or (row and (is_prepare or not _supersedes(encoded, row))):
@@ -134,7 +138,9 @@ class RecordWrites:
         records, files = names_of(transaction.row(key)), self._files_of(address) if self._has_files else ()
         live, layout = resolve({*records, *files} if files else records), self._drive.layout
         result = commit_result(
-            live, timestamp, lambda: not is_forced and os.access(layout.abort(address, timestamp), os.F_OK)
+            live,
+            timestamp,
+            lambda: not is_forced and self._may_have_aborts() and os.access(layout.abort(address, timestamp), os.F_OK),
         )
         if result is not CommitResult.COMMITTED:
             return result
@@ -162,6 +168,11 @@ class RecordWrites:
 
     def abandon(self) -> None:
         self._transaction.close()
+
+    def _may_have_aborts(self) -> bool:
+        if self._has_aborts is None:
+            self._has_aborts = self._drive.aborts.may_have_aborts()
+        return self._has_aborts
 
     def _admit(self, address: ObjectAddress, names: tuple[str, ...], admission: WriteAdmission) -> None:
         is_promised = admission.order is WriteOrder.PROMISED
@@ -213,6 +224,7 @@ class PackedBatch:
         self._writes: RecordWrites | None = None
         self._failure: BaseException | None = None
         self._errors = disk_errors(drive.device)
+        self._expected: Sequence[ObjectAddress] = ()
 
     def __enter__(self) -> PackedBatch:
         return self
@@ -229,6 +241,9 @@ class PackedBatch:
     def follow_up(self) -> Callable[[], None] | None:
         log = self._drive.log
         return log.merge_beside_writes if log.wants_merge else None
+
+    def expect(self, addresses: Sequence[ObjectAddress]) -> None:
+        self._expected = addresses
 
     def stat(self, address: ObjectAddress) -> StoredObject | Absent:
         try:
@@ -316,7 +331,7 @@ class PackedBatch:
             raise self._failure
         try:
             with self._errors:
-                self._writes = RecordWrites(self._drive)
+                self._writes, self._expected = RecordWrites(self._drive, self._expected), ()
         except DomainError as error:
             self._failure = error  # Otherwise every write of the batch would wait for the same lock.
             raise

@@ -19,6 +19,7 @@ from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.fragments import Wanted, focused, removed_names
+from objstore.storage.packed.aborts import AbortCensus
 from objstore.storage.packed.log import Log, Transaction
 from objstore.storage.packed.objects import ObjectParts, consistently, file_names, look_up
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of, names_of, restricted
@@ -53,6 +54,7 @@ class PolicyDrive:
         self.files = files
         self.secrets = secrets
         self.is_packing = is_packing
+        self.aborts = AbortCensus(layout.temporary(policy_index))
 
     # Lookups
 

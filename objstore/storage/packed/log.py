@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from zlib import crc32
 
@@ -443,6 +443,10 @@ class Transaction:
         if row is None:
             row = self.rows[key] = self.view.row(key)
         return row
+
+    def look_up(self, keys: Sequence[bytes]) -> None:
+        """Fetches rows for row() with one query. Each query makes the thread compete for the GIL several times."""
+        self.rows = dict.fromkeys(keys, b"") | self.view.rows_of(keys) | self.rows
 
     def read(self, key: bytes, name: bytes, position: int, size: int) -> Record:
         """Works like LogView.read(), but also finds the records of this transaction."""

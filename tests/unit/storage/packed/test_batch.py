@@ -11,7 +11,9 @@ from objstore.core.errors import InsufficientStorage, Promised
 from objstore.runtime.checksum import crc32c
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed import objects
+from objstore.storage.packed.aborts import AbortCensus
 from objstore.storage.packed.compaction import MERGE_AFTER_S
+from objstore.storage.packed.index import Index
 from objstore.storage.promises import HELD_S
 from tests.support.objects import ts
 from tests.support.packed import LARGE, NOW, address, body_of, convert, shrink_limits, store
@@ -144,3 +146,31 @@ def test_a_read_finds_an_object_that_leaves_the_log_and_returns_during_the_looku
 
     monkeypatch.setattr(objects, "file_names", interleaved)
     assert body_of(reading, 0) == b"last"
+
+
+def test_the_expected_objects_of_a_batch_are_looked_up_together(engine, monkeypatch):
+    store(engine, "indexed", b"1")
+    engine.drive("sda", 0).log.seal()
+    store(engine, "recent", b"22")
+    indexed, recent, new = addresses = [address(name) for name in ("indexed", "recent", "new")]
+    monkeypatch.setattr(Index, "row", None)
+    with engine.batch("sda", 0) as batch:
+        batch.expect(addresses)
+        assert (batch.stat(indexed).size, batch.stat(recent).size, batch.stat(new).timestamp) == (1, 2, None)
+        batch.store(new, b"333", crc32c(b"333"), ts(NOW), {})
+        assert batch.stat(new).size == 3
+
+
+def test_an_abort_is_noticed_at_once_and_for_as_long_as_it_exists(tmp_path, monkeypatch):
+    directory, now_s = tmp_path / "tmp", time.time()
+    census = AbortCensus(str(directory))
+    assert not census.may_have_aborts()
+    directory.mkdir()
+    (directory / "abort-x").touch()
+    assert census.may_have_aborts()
+    monkeypatch.setattr(time, "time", lambda: now_s + 3600)
+    assert census.may_have_aborts() and census.may_have_aborts()
+    directory.rename(tmp_path / "old")
+    directory.mkdir()
+    (directory / "promise-x").touch()
+    assert not census.may_have_aborts()
