@@ -88,10 +88,13 @@ def degraded(site: Site, options: argparse.Namespace) -> Iterator[str]:
     ring = load(etc / "object.ring.gz")
     first = ring.primaries(ring.partition(load_cluster(etc).secrets.digest(account, BUCKET, "degraded")))[0]
     (link,) = site.cluster.directory.nodes.glob(f"*/{first.name}")
+    time.sleep(REST_S * options.scale)  # The healthy reads must not be charged for the daemons' work on earlier writes.
+    site.api.once(case, 0, count)  # Uploads bypass the page cache.
     healthy = [site.api.once(case, number, count) for number in range(options.runs)]
     drive = link.resolve()
     gone = drive.rename(drive.with_name("gone"))
     try:
+        site.api.once(case, 0, count)
         without = [site.api.once(case, number, count) for number in range(options.runs)]
     finally:
         gone.rename(drive)
