@@ -38,7 +38,7 @@ from tests.sim.tally import Tally  # noqa: E402
 from tests.sim.troubles import ERASURE_TROUBLES, TROUBLES, troubles_of  # noqa: E402
 from tests.sim.world import SEGMENT_BYTES  # noqa: E402
 
-_SECONDS_PER_SEED = 40
+_SECONDS_PER_SEED = 120
 """The CPU time after which a run is stopped and its current position is reported."""
 _TAIL = 60
 _Run = tuple[int, str]

@@ -1,6 +1,6 @@
 """Runs the simulator on erasure-coded policies, with its seeds spread over the schemes, engines, mixes and faults.
 
-    python -m tests.sim.campaign [--seeds 2000] [--first 1000] [--jobs 2]
+    python -m tests.sim.campaign [--seeds 2000] [--first 1000] [--jobs 2] [--without moves]
 
 The seeds run in batches that take turns, so an interrupted campaign has covered every kind of run. Each failure
 is printed with the command that repeats it. The exit code is 1 if any seed has failed.
@@ -37,10 +37,11 @@ ENGINES = ("packed", "files")
 """The three lengths have no common divisor, so that their cycles meet in every combination."""
 
 
-def batches(first: int, count: int) -> Iterator[tuple[range, list[str]]]:
-    """Yields the seeds and the other options of each batch."""
+def batches(first: int, count: int, without: str = "") -> Iterator[tuple[range, list[str]]]:
+    """Yields the seeds and the other options of each batch. `without` names a mix to leave out."""
     starts = range(first, first + count, BATCH_SEEDS)
-    for start, mix, scheme, engine in zip(starts, cycle(MIXES), cycle(SCHEMES), cycle(ENGINES)):
+    kinds = (kind for kind in zip(cycle(MIXES), cycle(SCHEMES), cycle(ENGINES)) if kind[0][1] != without)
+    for start, (mix, scheme, engine) in zip(starts, kinds, strict=False):
         yield range(start, min(start + BATCH_SEEDS, first + count)), [*mix, "--scheme", scheme, "--engine", engine]
 
 
@@ -49,10 +50,11 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("--seeds", type=int, default=2000, help="the number of seeds")
     parser.add_argument("--first", type=int, default=1000, help="the first seed")
     parser.add_argument("--jobs", type=int, default=1, help="seeds at once")
+    parser.add_argument("--without", default="", metavar="MIX", help="leave out a mix; `moves` is by far the slowest")
     arguments = parser.parse_args(argv)
     done, failed, began_s = 0, 0, time.monotonic()
     with suppress(KeyboardInterrupt):
-        for seeds, options in batches(arguments.first, arguments.seeds):
+        for seeds, options in batches(arguments.first, arguments.seeds, arguments.without):
             chosen = ["--seeds", f"{seeds[0]}..{seeds[-1]}", "--jobs", str(arguments.jobs)]
             found = subprocess.run(
                 [sys.executable, "-m", "tests.sim", *options, *chosen], capture_output=True, text=True
