@@ -123,7 +123,8 @@ def disk(site: Site, options: argparse.Namespace) -> Iterator[str]:
     run(site.api.small("PUT", first, bytes(_UNPACKED_BYTES * scheme.data_fragments)))
     time.sleep(REST_S * options.scale)
     before = disk_bytes(site.drives)
-    run(site.api.large("PUT", [f"/disk/{number}" for number in range(count)], MIB))
+    # The load ends early on a slow machine.
+    count = run(site.api.large("PUT", [f"/disk/{number}" for number in range(count)], MIB)).count
     grown = (disk_bytes(site.drives) - before) / count / MIB
     yield row("object of 1 MiB: MiB of disk; (k+m)/k", [scheme.fragment_count / scheme.data_fragments], [grown], "1.03")
 
