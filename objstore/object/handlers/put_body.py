@@ -161,11 +161,8 @@ class PutBody:
 
     def _copy_from_shared_memory(self, source: FramedBody, interim_headers: list[tuple[str, str]]) -> bool:
         """Offers shared memory for a large object. Returns False if the object follows in the request instead."""
-        body, length, sender_ip = (
-            self._request.body,
-            self._upload.length or 0,
-            self._request.environ.get("REMOTE_ADDR", ""),
-        )
+        body, length = self._request.body, self._upload.length or 0
+        sender_ip = self._request.environ.get("REMOTE_ADDR", "")
         # A filter that has replaced the body expects the object to pass through it.
         if not isinstance(body, RequestInput) or not is_worth_sharing(length, sender_ip):
             return False
