@@ -29,7 +29,7 @@ from objstore.erasure.parity import coder_of
 from objstore.runtime.checksum import crc32c
 
 _DIRECT_BYTES_MIN = 1 << 14
-"""For smaller payloads, the copies of the library cost less than building a coder."""
+"""Smaller payloads are left to the library, so that a small read never has to build a coder."""
 
 
 class VerifiedFragment(NamedTuple):

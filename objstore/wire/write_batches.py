@@ -38,6 +38,7 @@ Result = tuple[int, int, Mapping[str, str]]
 
 _LENGTHS = struct.Struct("<II")
 # JSONEncoder.encode() builds this encoder for every call, which takes longer than encoding a record.
+# The type stubs omit c_make_encoder, because it belongs to CPython.
 _encode = c_make_encoder(None, json.JSONEncoder().default, encode_basestring_ascii, None, ":", ",", False, False, False)
 _from_json = json.JSONDecoder().raw_decode
 

@@ -108,7 +108,7 @@ class Settlement:
         return is_settled
 
     def _roll_back(self, targets: Headers) -> bool:
-        """Supersedes the version, and no later write. Unlike a discard, that is safe whoever commits it meanwhile."""
+        """Supersedes the version, and no later write. Unlike a discard, that is safe beside a concurrent commit."""
         headers = [("X-Timestamp", Timestamp(self.timestamp.ticks + 1).internal), *targets]
         statuses = [self._request(member, "DELETE", headers).status for member in self.members]
         is_gone = HTTPStatus.NO_CONTENT in statuses or HTTPStatus.NOT_FOUND in statuses
