@@ -265,6 +265,9 @@ class Faults:
         world = self._world
         number = self._chance.randrange(len(world.builders["object"].devices))
         weight = self._chance.choice((0.0, 50.0, 300.0))
+        others = [each for each in world.builders["object"].devices if each and each.id != number and each.weight]
+        if world.scheme is not None and len(others) < world.width:
+            weight = weight or 50.0  # Servers refuse a ring that has fewer drives than fragments.
         for builder in world.builders.values():
             builder.change_device(number, weight=weight)
         world.rebalance()
