@@ -67,7 +67,7 @@ def faulty(request, tmp_path_factory):
 
 def expect(machine, status, method, path="", body=None, headers=None):
     found, _, text = machine.request(method, path, body, headers)
-    assert found == status, (method, path, text, machine.logs()[-6000:])
+    assert found == status, f"{method} {path}: {text}\n{machine.logs()[-6000:]}"
     return text
 
 

@@ -8,6 +8,9 @@ The module implements the kernel's protocol (linux/fuse.h) in threads of the tes
 /dev/fuse but no library. The kernel caches neither its names nor its attributes. Every system call on the drive
 therefore arrives here with the id of the calling thread, and `main_thread_calls` shows which event loops have touched
 the drive.
+
+A hang spares the calls that SQLite may be making under its process-wide mutex when the hang begins. They would stop the
+process's databases on all drives, which is a documented limit with a test of its own (doc/operations/bad-drives.md).
 """
 
 from __future__ import annotations
@@ -65,6 +68,8 @@ class FaultyDrive:
         self._fault = ""
         self._affected: Collection[str] = ()
         self._healed = threading.Event()
+        self._in_sqlite: set[int] = set()
+        self._only = ""
         self._is_main: dict[int, bool] = {}
         self._files = _Files(backing)
         self._fd = -1
@@ -91,9 +96,9 @@ class FaultyDrive:
         os.close(self._fd)
         self._files.close()
 
-    def fail(self, fault: str, operations: Collection[str] = EVERYTHING) -> None:
-        """fault: "hang", "slow" or "eio"."""
-        self._healed = threading.Event()
+    def fail(self, fault: str, operations: Collection[str] = EVERYTHING, *, only: str = "") -> None:
+        """fault: "hang", "slow" or "eio". only: A suffix of the affected files, none of whose calls is then spared."""
+        self._healed, self._only = threading.Event(), only
         self._fault, self._affected = fault, operations
 
     def heal(self) -> None:
@@ -117,7 +122,7 @@ class FaultyDrive:
             if name in _SYNCHRONOUS and self._is_main_thread(thread_id):
                 self.main_thread_calls.append((thread_id, name, self._files.name_of(node)))
             call = (name, unique, node, request[_HEADER.size :])
-            if name not in self._affected:
+            if self._is_spared(thread_id, name, self._files.target_of(name, node, call[3])):
                 self._carry_out(*call)
             elif self._fault == "eio":
                 self._reply(unique, errno.EIO)
@@ -128,6 +133,20 @@ class FaultyDrive:
                 delayed.put(thread)
         while not delayed.empty():
             delayed.get().join(30)
+
+    def _is_spared(self, thread_id: int, name: str, path: str) -> bool:
+        affected, is_stat = self._affected, name in ("lookup", "getattr")
+        # The packed engine touches the directory of an index just before it calls SQLite.
+        if ".db" in path or (name == "setattr" and (self.backing / path[1:]).is_dir()):
+            if not affected:
+                self._in_sqlite.add(thread_id)
+        elif not is_stat:
+            self._in_sqlite.discard(thread_id)
+        if name not in affected or not path.endswith(self._only):
+            return True
+        # The kernel writes a mapping back without a thread's id.
+        may_hold_mutex = (not thread_id or thread_id in self._in_sqlite) and (is_stat or "-shm" in path)
+        return may_hold_mutex and self._fault == "hang" and not self._only
 
     def _delay(self, healed: threading.Event, wait_s: float | None, name: str, *call: object) -> None:
         self.held.append(name)
@@ -177,6 +196,13 @@ class _Files:
 
     def name_of(self, node: int) -> str:
         return os.readlink(self._path(node)).removeprefix(str(self._backing))
+
+    def target_of(self, operation: str, node: int, body: bytes) -> str:
+        """Returns the path of the file that a call concerns."""
+        if operation not in _SYNCHRONOUS:
+            return ""
+        start = {"lookup": 0, "unlink": 0, "create": 16}.get(operation)
+        return self.name_of(node) + ("" if start is None else "/" + os.fsdecode(body[start:].partition(b"\0")[0]))
 
     def _path(self, node: int, name: bytes | None = None) -> str:
         path = f"/proc/self/fd/{self._root if node == 1 else node}"

@@ -343,6 +343,15 @@ def _translated(path: str, cause: object) -> OSError:
     return IndexDamaged(path, cause)
 
 
+def wait_for_sqlite() -> None:
+    """Blocks while this process cannot open a database, because one of its threads hangs in SQLite's mutex.
+
+    Call it before taking a lock under which an index is opened. The lock then stays free for the other processes.
+    """
+    with suppress(sqlite3.Error):
+        sqlite3.connect(f"file:{os.devnull}?mode=ro", uri=True).close()
+
+
 def _close(path: str, connection: sqlite3.Connection) -> None:
     _wait_for_drive(path)
     connection.close()

@@ -27,7 +27,7 @@ from objstore.runtime.disk.idle_files import IdleFiles
 from objstore.storage.drive import DriveDirectories
 from objstore.storage.packed import records
 from objstore.storage.packed.head import HEAD, Head, has_log, witness_path
-from objstore.storage.packed.index import Index, IndexDamaged
+from objstore.storage.packed.index import Index, IndexDamaged, wait_for_sqlite
 from objstore.storage.packed.records import ALL_BUT, FIELDS, HEADER, HEADER_BYTES, KEEP, ONLY, PREFIX, Record
 from objstore.storage.packed.recovery import Recovery
 from objstore.storage.packed.rows import ENTRY, NAME_BYTES_MAX, OFFSET_BITS, OFFSET_MASK, applied, names_of
@@ -141,6 +141,7 @@ class Log:
 
     def seal(self) -> None:
         """Starts a new volume and merges the tail, so that every existing record may be compacted."""
+        wait_for_sqlite()
         with self.begin() as transaction:
             if transaction.view.head.end & OFFSET_MASK:
                 self._switch_volume(transaction.view)
@@ -184,6 +185,7 @@ class Log:
     @contextmanager
     def index_writer(self, view: LogView) -> Iterator[Index]:
         """Takes the index's lock, and opens the index for writing."""
+        wait_for_sqlite()
         with self.fs.lock(f"{self.directory}/{INDEX_LOCK}", LOCK_TIMEOUT_S):
             try:
                 yield Index.open(view.index.path, is_writer=True)
@@ -264,7 +266,9 @@ class Log:
 
     def _lock(self) -> AbstractContextManager[object]:
         """Returns the lock, which has been entered. During a rebuild, no thread waits for it."""
-        is_rebuilding = self._view.get() is None and self._is_rebuilding()
+        if is_closed := self._view.get() is None:
+            wait_for_sqlite()
+        is_rebuilding = is_closed and self._is_rebuilding()
         for is_retry in (False, True):
             lock = self.fs.lock(f"{self.directory}/{LOCK}", 0.0 if is_rebuilding else LOCK_TIMEOUT_S)
             try:
