@@ -28,9 +28,6 @@ from objstore.erasure.library import driver_of
 from objstore.erasure.parity import coder_of
 from objstore.runtime.checksum import crc32c
 
-_DIRECT_BYTES_MIN = 1 << 14
-"""Smaller payloads are left to the library, so that a small read never has to build a coder."""
-
 
 class VerifiedFragment(NamedTuple):
     """A fragment that Decoder.verify() has accepted. `identity` is None if it has no seal."""
@@ -108,8 +105,7 @@ class Decoder:
     ) -> list[memoryview]:
         sources = tuple(sorted(payloads))
         given = [payloads[index] for index in sources]
-        is_direct = len(given[0]) >= _DIRECT_BYTES_MIN and not any(each.readonly for each in given)
-        if is_direct and (coder := coder_of(self.layout.scheme, sources, tuple(missing))) is not None:
+        if (coder := coder_of(self.layout.scheme, sources, tuple(missing))) is not None:
             if len(self._restored) != len(missing) * len(given[0]):
                 self._restored = bytearray()
             return coder.compute(given, self._restored)

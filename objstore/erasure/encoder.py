@@ -7,7 +7,7 @@ from functools import cache
 from typing import NamedTuple
 
 from objstore.core.policy import ErasureScheme
-from objstore.erasure.header import HEADER_BYTES, Buffer, sealed_header, write_identity
+from objstore.erasure.header import HEADER_BYTES, Buffer, resized_headers, sealed_header, write_identity
 from objstore.erasure.library import driver_of
 from objstore.erasure.parity import parity_coder_of, split
 from objstore.runtime.checksum import EMPTY, combined, crc32c
@@ -74,10 +74,13 @@ def _sealed(
     scheme: ErasureScheme, segment: Buffer, number: int, md5: bytes, parity: bytearray | None = None
 ) -> tuple[list[EncodedFragment], list[int]]:
     """Returns the fragments of a segment and the CRC32Cs of their payloads."""
-    view = memoryview(segment)
-    if len(view) == scheme.segment_size and not view.readonly and (coder := parity_coder_of(scheme)):
-        headers, payloads = _full_headers(scheme), split(view, scheme.data_fragments)
-        payloads += coder.compute(payloads, parity)
+    if coder := parity_coder_of(scheme):
+        view, padding = memoryview(segment), -len(segment) % scheme.data_fragments
+        if padding or view.readonly:
+            view = memoryview(bytearray().join((view, bytes(padding))))
+        payloads = split(view, scheme.data_fragments)
+        payloads += coder.compute(payloads, parity if len(segment) == scheme.segment_size else None)
+        headers = resized_headers(_smallest_fragments(scheme), len(payloads[0]), len(segment))
     else:
         headers = driver_of(scheme).encode(bytes(segment))
         payloads = [memoryview(fragment)[HEADER_BYTES:] for fragment in headers]
@@ -90,6 +93,5 @@ def _sealed(
 
 
 @cache
-def _full_headers(scheme: ErasureScheme) -> list[bytes]:
-    """Returns the library's headers for a whole segment, which do not depend on its content."""
-    return [fragment[:HEADER_BYTES] for fragment in driver_of(scheme).encode(bytes(scheme.segment_size))]
+def _smallest_fragments(scheme: ErasureScheme) -> list[bytes]:
+    return driver_of(scheme).encode(b"\0")

@@ -36,6 +36,7 @@ _MAGIC = 0x0B0C5ECC
 _SEAL_START, _SEAL_CRC, _SEAL_END, _SUMMED_END, _HEADER_CRC = 25, 49, 53, 59, 67
 _NO_SEAL = bytes(_SEAL_END - _SEAL_START)
 _FIELDS = struct.Struct("<IIIQ5x4s16sII6xI4xI9x")
+_SIZES = struct.Struct("<I4xQ")
 _WORD = struct.Struct("<I")
 
 Buffer = bytes | bytearray | memoryview
@@ -52,6 +53,12 @@ class BadFragment(Exception):
 def write_identity(digest: bytes, data_crcs: Sequence[int]) -> bytes:
     """Returns the identity of a segment, from the object's MD5 so far and the CRC32Cs of the data payloads."""
     return digest[:DIGEST_BYTES] + _WORD.pack(crc32c(struct.pack(f"<{len(data_crcs)}I", *data_crcs)))
+
+
+def resized_headers(fragments: Sequence[bytes], payload_size: int, segment_size: int) -> list[bytes]:
+    """Returns the library's headers of these fragments with other sizes. sealed_header() renews their checksums."""
+    sizes = _SIZES.pack(payload_size, segment_size)
+    return [each[: _WORD.size] + sizes + each[_WORD.size + _SIZES.size : HEADER_BYTES] for each in fragments]
 
 
 def sealed_header(fragment: bytes, identity: bytes, number: int, payload_crc: int) -> bytes:

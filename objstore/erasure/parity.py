@@ -1,7 +1,8 @@
-"""Computes large fragments from others with the ISA-L that pyeclib has loaded, without copying them.
+"""Computes fragments from others with the ISA-L that pyeclib has loaded, without copying them.
 
-pyeclib copies its input three times, which costs more than the arithmetic. The coefficients still come from pyeclib,
-and a coder is used only if it reproduces pyeclib's fragments for a sample.
+pyeclib copies its input three times, which costs more than the arithmetic, and it offers no choice of the instruction
+set. The coefficients still come from pyeclib, and a coder is used only if it reproduces pyeclib's fragments for a
+sample.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import ctypes
 import hashlib
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cache, lru_cache
 from pathlib import Path
 
@@ -39,14 +40,15 @@ class PayloadCoder:
         rows = [driver.reconstruct([*map(bytes, units)], [index])[0][HEADER_BYTES:][:count] for index in targets]
         self._tables = ctypes.create_string_buffer(_TABLE_BYTES * count * len(targets))
         library.ec_init_tables(*self._counts, b"".join(rows), self._tables)
-        self._encode = library.ec_encode_data
+        self._encode = getattr(library, _function_name())
 
     def compute(self, payloads: Sequence[memoryview], buffer: bytearray | None = None) -> list[memoryview]:
         """Returns the targets' payloads.
 
-        payloads: Those of the sources, in writable buffers of equal size. They are not changed.
+        payloads: Those of the sources, of equal size. They are not changed, but read-only ones have to be copied.
         buffer: Receives the result. It must be empty, or have served a result of the same size.
         """
+        payloads = [memoryview(bytearray(each)) if each.readonly else each for each in payloads]
         size, (source_count, target_count) = len(payloads[0]), self._counts
         if buffer is None:
             buffer = bytearray(size * target_count)
@@ -65,7 +67,7 @@ def coder_of(scheme: ErasureScheme, sources: tuple[int, ...], targets: tuple[int
     if not scheme.ec_type.startswith("isa_l_rs"):
         return None
     sample = hashlib.shake_128().digest(_SAMPLE_BYTES * scheme.data_fragments)
-    expected = [memoryview(bytearray(each[HEADER_BYTES:])) for each in driver_of(scheme).encode(sample)]
+    expected = [memoryview(each)[HEADER_BYTES:] for each in driver_of(scheme).encode(sample)]
     try:
         coder = PayloadCoder(_library(), scheme, sources, targets)
     except (OSError, AttributeError):
@@ -76,15 +78,29 @@ def coder_of(scheme: ErasureScheme, sources: tuple[int, ...], targets: tuple[int
 
 @cache
 def parity_coder_of(scheme: ErasureScheme) -> PayloadCoder | None:
-    """Returns the coder for the parity of a scheme's whole segments, or None if only pyeclib can encode them."""
+    """Returns the coder for a scheme's parity, or None if only pyeclib can compute it."""
     count, indexes = scheme.data_fragments, tuple(range(scheme.fragment_count))
-    return None if scheme.segment_size % count else coder_of(scheme, indexes[:count], indexes[count:])
+    return coder_of(scheme, indexes[:count], indexes[count:])
 
 
 def split(whole: memoryview, count: int) -> list[memoryview]:
     """Cuts a buffer into pieces of equal size."""
     size = len(whole) // count
     return [whole[start : start + size] for start in range(0, len(whole), size)]
+
+
+def is_slowed_by_avx512(cpu_flags: Collection[str]) -> bool:
+    """Returns whether this is a Xeon before Ice Lake, which lowers its clock after any use of AVX-512.
+
+    That slows the rest of the request by more than the wider registers save. Later processors with AVX-512 have GFNI.
+    """
+    return "avx512f" in cpu_flags and "avx2" in cpu_flags and "gfni" not in cpu_flags
+
+
+@cache
+def _function_name() -> str:
+    flags = Path("/proc/cpuinfo").read_text(errors="replace").split()
+    return "ec_encode_data_avx2" if is_slowed_by_avx512(flags) else "ec_encode_data"
 
 
 @cache

@@ -41,7 +41,7 @@ class Stored:
 
     def read(self, indexes):
         decoder = Decoder(self.layout, self.etag)
-        return b"".join(piece for stripe in self.stripes(decoder, indexes) for piece in decoder.decode(stripe))
+        return b"".join(bytes(piece) for stripe in self.stripes(decoder, indexes) for piece in decoder.decode(stripe))
 
     def rebuild(self, indexes, index):
         decoder = Decoder(self.layout, self.etag)

@@ -12,17 +12,23 @@ from objstore.erasure.encoder import Encoder
 from objstore.erasure.layout import Layout
 
 
-@pytest.mark.parametrize("ec_type", ["isa_l_rs_cauchy", "isa_l_rs_vand"])
+@pytest.mark.parametrize("ec_type", ["isa_l_rs_cauchy", "isa_l_rs_vand", "isa_l_rs_vand_inv"])
 @pytest.mark.parametrize(("data", "extra"), [(2, 2), (4, 2), (5, 3), (10, 4)])
-@pytest.mark.parametrize("fragment_bytes", [7, 4099, 1 << 16])
-def test_a_writable_segment_gets_the_fragments_of_the_library(ec_type, data, extra, fragment_bytes):
-    scheme = ErasureScheme(data, extra, ec_type, data * fragment_bytes)
-    segment = random.Random(data).randbytes(scheme.segment_size)
-    direct, by_library, buffer = Encoder(scheme), Encoder(scheme), bytearray(segment)
-    fragments = direct.encode(buffer)
-    assert fragments[0].payload.obj is buffer
-    assert [*map(bytes, fragments)] == [*map(bytes, by_library.encode(segment))]
-    assert (direct.archive_crcs, buffer) == (by_library.archive_crcs, segment)
+@pytest.mark.parametrize("kind", [bytes, bytearray])
+def test_a_segment_of_any_size_gets_the_fragments_of_the_library(ec_type, data, extra, kind, monkeypatch):
+    scheme = ErasureScheme(data, extra, ec_type, 1 << 17)
+    assert parity.parity_coder_of(scheme) is not None
+    segments = [random.Random(size).randbytes(size) for size in (*range(1, 70 * data, 3), 4096, 4099, 1 << 17)]
+    buffers = [*map(kind, segments)]
+    direct = [[*map(bytes, Encoder(scheme).encode(buffer))] for buffer in buffers]
+    monkeypatch.setattr("objstore.erasure.encoder.parity_coder_of", lambda scheme: None)
+    assert direct == [[*map(bytes, Encoder(scheme).encode(segment))] for segment in segments]
+    assert buffers == segments
+
+
+def test_a_writable_segment_is_not_copied():
+    buffer = bytearray(1000)
+    assert Encoder(ErasureScheme(2, 2)).encode(buffer)[0].payload.obj is buffer
 
 
 def test_an_encoder_that_reuses_its_parity_buffer_gives_the_same_fragments():
@@ -35,21 +41,26 @@ def test_an_encoder_that_reuses_its_parity_buffer_gives_the_same_fragments():
 
 @pytest.mark.parametrize("ec_type", ["isa_l_rs_cauchy", "isa_l_rs_vand"])
 @pytest.mark.parametrize(("data", "extra"), [(1, 2), (2, 2), (4, 2), (3, 3)])
-def test_any_k_writable_fragments_are_decoded_without_the_library(ec_type, data, extra, monkeypatch):
-    scheme, body = ErasureScheme(data, extra, ec_type, 100_000), random.Random(data).randbytes(270_001)
+@pytest.mark.parametrize(("kind", "size"), [(bytearray, 270_001), (bytes, 100_001), (bytes, 77)])
+def test_any_k_fragments_are_decoded_without_the_library(ec_type, data, extra, kind, size, monkeypatch):
+    scheme, body = ErasureScheme(data, extra, ec_type, 100_000), random.Random(data).randbytes(size)
     encoder = Encoder(scheme)
     segments = [encoder.encode(body[start : start + 100_000]) for start in range(0, len(body), 100_000)]
     monkeypatch.delattr(Decoder, "_rebuilt")
     for indexes in combinations(reversed(range(data + extra)), data):
         decoder, found = Decoder(Layout(scheme, len(body)), encoder.etag), b""
         for number, fragments in enumerate(segments):
-            given = [decoder.verify(number, index, bytearray(bytes(fragments[index]))) for index in indexes]
+            given = [decoder.verify(number, index, kind(bytes(fragments[index]))) for index in indexes]
             found += b"".join(decoder.decode(given))
         assert found == body, indexes
 
 
-def test_a_segment_that_needs_padding_is_left_to_the_library():
-    assert parity.parity_coder_of(ErasureScheme(3, 2, segment_size=1 << 20)) is None
+@pytest.mark.parametrize(
+    ("flags", "is_slowed"),
+    [("avx2 avx512f", True), ("avx2 avx512f gfni", False), ("avx2", False), ("avx512f", False), ("asimd", False)],
+)
+def test_only_processors_with_early_avx512_avoid_it(flags, is_slowed):
+    assert parity.is_slowed_by_avx512(flags.split()) is is_slowed
 
 
 def test_a_coder_that_disagrees_with_the_library_is_not_used(monkeypatch):
