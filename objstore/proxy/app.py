@@ -79,6 +79,7 @@ from objstore.proxy.settings import ProxySettings
 from objstore.ring.policy_rings import policy_ring
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime.clock import SystemClock
+from objstore.runtime.concurrency import cohorts
 from objstore.runtime.shared_memory import generations
 from objstore.wire.consistency.times import AVAILABLE, CONSISTENCY
 
@@ -152,9 +153,11 @@ class ProxyApp:
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         environ[INFO] = self.infos
         request = Request(environ)
+        cohorts.next_stage()
         response = self._guarded(request)
         if request.method == "HEAD":
             response = without_error_body(response)
+        cohorts.next_stage()
         return response(environ, start_response)
 
     def stands_behind(self, filters: Iterable[str]) -> None:
@@ -195,6 +198,7 @@ class ProxyApp:
                     start_response = self._with_cors(environ, start_response)
             if not is_strong:
                 start_response = _with_consistency_header(environ, start_response)
+            cohorts.join()
             body: Iterable[bytes] = pipeline(environ, start_response)
             return body
 

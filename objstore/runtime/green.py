@@ -45,6 +45,7 @@ __all__ = [
     "Empty",
     "Future",
     "GreenletExit",
+    "Hub",
     "ThreadJob",
     "Queue",
     "Semaphore",
@@ -60,6 +61,7 @@ __all__ = [
     "label",
     "may_wait",
     "on_readable",
+    "own_hub",
     "park",
     "patch_sockets",
     "release_hub",
@@ -150,6 +152,12 @@ def call_soon(function: Callable[[], Any]) -> None:
         hub.soon.append(function)
     else:
         hub.schedule_call_global(0, function)
+
+
+def own_hub() -> Hub | None:
+    """Returns this thread's hub, or None if it is another kind."""
+    hub = _get_hub()
+    return hub if type(hub) is Hub else None
 
 
 class _Waiters(dict[Any, None]):

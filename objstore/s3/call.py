@@ -33,6 +33,7 @@ from objstore.http.wsgi.environ import BucketNames, Environ, InfoService, WSGIAp
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse, call_with_errors, child_environ
+from objstore.runtime.concurrency import cohorts
 from objstore.s3.actions import s3_request
 from objstore.s3.auth.authentication import VerifiedSignature
 from objstore.s3.auth.payload import Payload
@@ -233,6 +234,7 @@ class S3Call:
             child.pop("HTTP_TRANSFER_ENCODING", None)
         if facts:
             child.update(facts)
+        cohorts.next_stage()
         response = call_with_errors(self._app, child)
         if has_body and self.payload is not None and self.payload.problem is not None:
             response.discard()

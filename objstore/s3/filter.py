@@ -25,6 +25,7 @@ from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGI
 from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
+from objstore.runtime.concurrency import cohorts
 from objstore.s3.auth.authentication import Authentication, payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import failure_response
@@ -120,6 +121,7 @@ class S3:
             response = WebsiteRequest(self._app, environ, bucket, self._settings).respond()
         else:
             response = self._respond(environ, bucket)
+        cohorts.next_stage()
         transaction = environ.get(keys.TRANSACTION_ID, "")
         headers = [(_shown_name(name), value) for name, value in response.headers.items()]
         headers += [("x-amz-request-id", transaction), ("x-amz-id-2", transaction)]
@@ -158,8 +160,10 @@ class S3:
         signed = None
         try:
             if is_signed(environ):
+                cohorts.next_stage()
                 signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
                 signed.key.identify(environ)
+            cohorts.next_stage()
             operation = operation_of(environ["REQUEST_METHOD"], target, query)
             check_headers(environ)
             payload = payload_of(environ, signed)
@@ -171,6 +175,7 @@ class S3:
                     refused = S3Call(self._app, environ, target, {}, signed, None, self._settings)
                     error.headers |= cors_headers(refused, self._authentication.account_named(query))
             raise
+        cohorts.next_stage()
         return operation(call) if "HTTP_ORIGIN" not in environ else with_cors_headers(call, operation)
 
 

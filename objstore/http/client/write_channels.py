@@ -21,6 +21,7 @@ from objstore.http.protocol.head import ResponseHead
 from objstore.http.transport.queued_sender import QueuedSender
 from objstore.http.transport.stream import PeerStream, PlainStream
 from objstore.runtime import green
+from objstore.runtime.concurrency import cohorts
 from objstore.runtime.concurrency.watch import ManualWatch, wait_any_readable
 from objstore.runtime.green import monotonic
 from objstore.wire.write_batches import (
@@ -255,6 +256,7 @@ def wait_for_results(calls: Sequence[RecordCall], timeout_s: float) -> None:
         for call in calls:
             call.on_result = count
         wait_any_readable((wait.watch,), monotonic() + timeout_s)
+        cohorts.rejoin()
 
 
 class RecordConnection(SharedCall):

@@ -22,6 +22,7 @@ from objstore.http.server.sink import ClientSink
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi.environ import FINISH, NOTE, Environ, Recorder, WSGIApp, outcome_of
 from objstore.http.wsgi.write_channel import Lanes
+from objstore.runtime.concurrency import cohorts
 from objstore.runtime.concurrency.time_slice import TimeSlice
 from objstore.runtime.green import monotonic
 
@@ -110,6 +111,7 @@ class ServerExchange:
         try:
             self._respond(app, environ)
             self._is_complete = True
+            cohorts.next_stage()
         except (BadRequest, ClientDisconnected, ClientTooSlow) as error:
             self._logger.debug("method=%s path=%r: %s", self._head.method, self._head.path, error)
             self._send_failure(_CLIENT_FAULTS.get(type(error), HTTPStatus.BAD_REQUEST))

@@ -15,6 +15,7 @@ from time import process_time
 from typing import Any, TypeVar
 
 from objstore.runtime import green
+from objstore.runtime.concurrency import cohorts
 from objstore.runtime.concurrency.watch import ManualWatch
 from objstore.runtime.green import monotonic
 
@@ -131,6 +132,7 @@ class ReadingThread:
             self._is_busy = True
             green.call_after(0, self._start)
         read.done.wait_readable()
+        cohorts.rejoin()
         if read.error is not None:
             raise read.error
         return read.results

@@ -60,6 +60,7 @@ from objstore.proxy.write.update_targets import (
     target_headers,
 )
 from objstore.ring.model import ReplicaLocation, Ring
+from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.consistency.times import ReplicaTimes
 from objstore.wire.container_update import UNSHARDED
@@ -134,6 +135,7 @@ class ObjectChanges:
     ) -> tuple[Timestamp, ReplicatedWrite] | Response:
         """Calls write() in the required order. Returns the timestamp and the result, or an error response."""
         request = change.request
+        cohorts.next_stage()
         if isinstance(comparison, ConditionalWrite):
             return self._write_in_one_policy(change, comparison, write)
         if comparison is not None:

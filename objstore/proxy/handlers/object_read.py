@@ -22,6 +22,7 @@ from objstore.proxy.policy_types.table import reader_of
 from objstore.proxy.responses import failure
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.update_targets import Headers
+from objstore.runtime.concurrency import cohorts
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED
 from objstore.wire.request import POLICY_INDEX, of_policy
 
@@ -69,6 +70,7 @@ class ObjectReads:
             reader = reader_of(services, place, uses_replication(environ))
         else:
             reader = object_reader(services, environ, info, names, place)
+        cohorts.next_stage()
         found = reader.read(backend, name, is_newest=is_true(environ.get("HTTP_X_NEWEST")), is_agreed=resolves)
         if found.body is None:
             if found.status == HTTPStatus.NOT_FOUND and self._infos.has_moved_on(environ, account, container, info):

@@ -35,6 +35,7 @@ from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.timestamps import timestamp_of
 from objstore.proxy.write.update_targets import Headers
+from objstore.runtime.concurrency import cohorts
 from objstore.runtime.media_types import guess_media_type
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.object_read import CHANGED, OPEN_EXPIRED, WRITTEN
@@ -78,6 +79,7 @@ class ObjectWrites:
         refused = put_refusal(request.environ, authorized[1]) or self._set_content_type(request, path)
         if refused is not None:
             return refused
+        cohorts.next_stage()
         return self._puts.put(self._change(request, path, *authorized, may_expire=True), length)
 
     def post(self, request: Request, path: ClientPath) -> Response:

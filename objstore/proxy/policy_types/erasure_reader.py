@@ -30,6 +30,7 @@ from objstore.proxy.read.fragment_sources import ArchiveVersion, FragmentSources
 from objstore.proxy.read.object_body import BodyLost
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
+from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
 from objstore.wire.fragments import (
     FRAGMENTS,
@@ -208,9 +209,11 @@ class ErasureReader:
         if isinstance(found, ObjectReadResult):
             return found
         status, parts = found
+        cohorts.next_stage()
         sources = FragmentSources(self._services, self._place, plain, self._use_replication, version, nodes)
         while exchanges:
             sources.adopt(exchanges.pop())
+        cohorts.next_stage()
         body = _opened(DecodedBody(sources, version.layout, parts, name), headers)
         return None if body is None else ObjectReadResult(status, headers, body)
 

@@ -27,6 +27,7 @@ from objstore.proxy.write.row_repeat import repeat_for_row
 from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c
+from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.write_batches import DECLINED
 from objstore.wire.write_records import object_fields, record_headers, row_fields
@@ -69,6 +70,7 @@ class BatchedWrite:
 
     def run(self, write: ReplicatedWrite, whom: WriteCandidates, order: WriteOrder, body: bytes | None) -> None:
         """Runs the write, with records where that is possible. `body` is None for a DELETE."""
+        cohorts.next_stage()
         plan, can_be_retried = self._plan, order is WriteOrder.LAST
         headers, timestamp = record_headers(plan.headers), plan.headers[0][1]
         row_channels = self.row_channels()

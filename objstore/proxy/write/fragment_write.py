@@ -26,6 +26,7 @@ from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.update_targets import Headers, RequestPlan, Servers
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime.checksum import crc32c, crc_text
+from objstore.runtime.concurrency import cohorts
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.container_update import SENT_OVERRIDE
 from objstore.wire.fragments import (
@@ -82,10 +83,13 @@ class FragmentWrite:
     def run(self, plan: RequestPlan, order: WriteOrder, body: bytes, etag: str) -> ReplicatedWrite:
         """Returns the commit, or the first round if that has failed. `plan` has no body."""
         place, scheme = self._place, self._place.erasure
+        cohorts.next_stage()
         archives, metadata = encode_whole(scheme, body, etag), archive_metadata(scheme, 0, etag, len(body))
+        cohorts.next_stage()
         whom, batch = place.writing(is_strong=True), self._batch(plan, metadata)
         storing = partial(_storing, plan, archives, metadata)
         prepare = self._new_write(partial(storing, [PREPARE_ONLY]))
+        cohorts.next_stage()
         sent = [] if batch is None else batch.prepare(whom.slots, order, archives)
         _finish(prepare, whom, sent, can_be_retried=order is WriteOrder.LAST)
         if not prepare.quorum.has_success:

@@ -8,8 +8,10 @@ one of them is ready.
 from __future__ import annotations
 
 import logging
+from collections import deque
 from collections.abc import Callable
 from select import EPOLLIN, epoll  # Taken now: green.patch_sockets() removes epoll from the module.
+from typing import Any
 
 from eventlet.hubs import epolls
 
@@ -58,6 +60,8 @@ class Hub(epolls.Hub):  # type: ignore[misc]  # eventlet has no type annotations
     def __init__(self) -> None:
         super().__init__()
         self.soon: list[Callable[[], object]] = []
+        self.forming: deque[Any] | None = None
+        """The cohort that green threads can still join (cohorts.py)."""
         self.renew_sources()
 
     def renew_sources(self) -> None:
