@@ -12,6 +12,7 @@ from objstore.consistency.sync_state import SyncStateStore
 from objstore.core.errors import BadRequest, UnknownPolicy
 from objstore.core.hashing import HashSecrets
 from objstore.core.http.headers import environ_key, header_name
+from objstore.core.memo import by_name
 from objstore.core.names import BackendPath
 from objstore.core.policy import FILE_ENGINE, UNPACKING_ENGINE, ErasureScheme, Policies
 from objstore.core.timestamp import Timestamp
@@ -169,11 +170,15 @@ class ObjectContext:
         return ObjectAddress(path.device, path.partition, policy_index, path.name, digest)
 
     def locate_for_change(self, request: Request) -> tuple[BackendPath, ObjectAddress]:
-        """Like locate(), but rejects a non-numeric partition, which would create a directory that no daemon visits."""
-        path, address = self.locate(request)
-        if not (address.partition.isascii() and address.partition.isdigit()):
-            raise BadRequest(f"Invalid partition: {address.partition}")
-        return path, address
+        """Works like locate(), with address_for_change()."""
+        path = request.backend_path(5, 5)
+        return path, self.address_for_change(path, self.policy_index(request))
+
+    def address_for_change(self, path: BackendPath, policy_index: int) -> ObjectAddress:
+        """Raises BadRequest for a non-numeric partition, which would create a directory that no daemon visits."""
+        if not (path.partition.isascii() and path.partition.isdigit()):
+            raise BadRequest(f"Invalid partition: {path.partition}")
+        return self.address(path, policy_index)
 
     def headers_to_store(self, request: Request, *, with_sysmeta: bool) -> dict[str, str]:
         """Returns the headers of a PUT or POST that are stored with the object.
@@ -189,11 +194,17 @@ class ObjectContext:
 
     def record_headers_to_store(self, headers: Mapping[str, str]) -> dict[str, str]:
         """Works like headers_to_store() for the record of a PUT, and includes its content type and ETag."""
-        return _select(headers, _METADATA, self._record_names)
+        kept = {name: headers[name] for name in filter(self._is_stored_name, headers)}
+        return kept if all(kept.values()) else _select(kept, _METADATA, self._record_names)
 
     @cached_property
     def _allowed_names(self) -> frozenset[str]:
         return frozenset(header_name(environ_key(name)) for name in self.settings.allowed_headers) - _NEVER_KEPT
+
+    @cached_property
+    def _is_stored_name(self) -> Callable[[str], bool]:
+        names = self._record_names
+        return by_name(lambda name: bool(_select({name: "any value"}, _METADATA, names)))
 
     @cached_property
     def _record_names(self) -> frozenset[str]:

@@ -18,9 +18,7 @@ order is the value of a WriteOrder.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 from objstore.core.http.headers import environ_key, header_name
@@ -52,10 +50,6 @@ _LEFT_OUT = frozenset({
 """The headers that a record expresses in its fields, or that mean nothing to an object server."""
 _CARRIED_BACKEND = (SENT_OVERRIDE, CHECKED[0].lower(), CLEANS_QUEUE, NO_COMMIT)
 _NEEDS_HTTP = frozenset({"x-delete-at", "if-none-match"})
-_NOT_IN_HEADERS = re.compile("[^\x01-\x09\x0b\x0c\x0e-\xff]")
-RECENT_RECORDS = 256
-"""The number of records whose parsed values are kept. A commit repeats those of its fragment."""
-_path_of, _timestamp_of = lru_cache(RECENT_RECORDS)(backend_path), lru_cache(RECENT_RECORDS)(Timestamp.parse)
 
 
 class ObjectRecord(NamedTuple):
@@ -71,9 +65,10 @@ class ObjectRecord(NamedTuple):
     def parse(cls, device: str, fields: Any) -> ObjectRecord:
         """Raises BadRequest, KeyError, AttributeError, TypeError or ValueError if the fields are malformed."""
         path, timestamp, order, crc, headers = fields
-        if _NOT_IN_HEADERS.search("".join([*headers, *headers.values()])):
+        text = "".join([*headers, *headers.values()])
+        if "\0" in text or "\r" in text or "\n" in text or not (text.isascii() or max(text) <= "\xff"):
             raise ValueError("a header has a character that HTTP does not allow")
-        return cls(_path_of(f"/{device}{path}", 5, 5), _timestamp_of(timestamp), _ORDERS[order], crc, headers)
+        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp), _ORDERS[order], crc, headers)
 
     def row(self, policy_index: int, size: int) -> ContainerUpdate:
         """Returns the row of this write, whose body has the given size."""
@@ -93,7 +88,7 @@ class CommitRecord(NamedTuple):
     def parse(cls, device: str, fields: Any) -> CommitRecord:
         """Raises the errors of ObjectRecord.parse()."""
         path, timestamp = fields
-        return cls(_path_of(f"/{device}{path}", 5, 5), _timestamp_of(timestamp))
+        return cls(backend_path(f"/{device}{path}", 5, 5), Timestamp.parse(timestamp))
 
 
 def record_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str] | None:

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache
 from typing import NamedTuple
 
 from objstore.core.errors import DomainError
@@ -32,11 +31,13 @@ from objstore.wire.fragments import COMMIT, NO_COMMIT, CommitResult, is_prepare_
 from objstore.wire.object_change import cleans_queue, if_delete_at
 from objstore.wire.object_lock import is_unchecked
 from objstore.wire.write_batches import DECLINED
-from objstore.wire.write_records import RECENT_RECORDS, CommitRecord, ObjectRecord
+from objstore.wire.write_records import CommitRecord, ObjectRecord
 
 _Write = tuple[ReceivedRecord, ObjectRecord | CommitRecord, ObjectAddress]
 _MALFORMED = (DomainError, AttributeError, KeyError, TypeError, ValueError)
 _COMMIT_STATUS = {result: result.value for result in (CommitResult.COMMITTED, CommitResult.SUPERSEDED)}
+_EXPECTED_MAX = 4096
+"""The number of prepared fragments whose commits need no parsing, because they repeat the fragments' first fields."""
 
 
 class _CommittedRow(NamedTuple):
@@ -55,7 +56,7 @@ class RecordCommits:
     def __init__(self, context: ObjectContext, held: HeldRows) -> None:
         self._context = context
         self._held = held
-        self._address = lru_cache(maxsize=RECENT_RECORDS)(context.address)
+        self._expected: dict[tuple[object, ...], tuple[CommitRecord, ObjectAddress]] = {}
         self._follow_ups: dict[tuple[str, int], Task] = {}
 
     def commit(self, lane: str, records: list[ReceivedRecord]) -> None:
@@ -105,28 +106,33 @@ class RecordCommits:
         """Returns None for a record that is malformed, or whose body was damaged in transit."""
         is_erasure_coded = policy_index in self._context.schemes
         try:
-            kind = (
-                CommitRecord if is_erasure_coded and len(record.fields) == len(CommitRecord._fields) else ObjectRecord
-            )
-            parsed = kind.parse(device, record.fields)
+            if is_erasure_coded and len(record.fields) == len(CommitRecord._fields):
+                return self._parse_commit(device, policy_index, record)
+            parsed = ObjectRecord.parse(device, record.fields)
+            address = self._context.address_for_change(parsed.path, policy_index)
+            if NO_COMMIT in parsed.headers:
+                if not is_erasure_coded or parsed.crc is None or not is_prepare_only(parsed.headers.get):
+                    return None
+                if len(self._expected) >= _EXPECTED_MAX:
+                    self._expected.clear()
+                commit = CommitRecord(parsed.path, parsed.timestamp)
+                self._expected[device, policy_index, record.fields[0], record.fields[1]] = commit, address
         except _MALFORMED:
             return None
-        partition = parsed.path.partition
-        if not (partition.isascii() and partition.isdigit()):
-            return None
-        if isinstance(parsed, CommitRecord):
-            record.method = COMMIT
-        elif NO_COMMIT in parsed.headers and not (
-            is_erasure_coded and parsed.crc is not None and is_prepare_only(parsed.headers.get)
-        ):
-            return None
-        elif parsed.crc is None:
+        if parsed.crc is None:
             record.method = "DELETE"
         elif parsed.crc != crc32c(record.body) or not parsed.headers.get(CONTENT_TYPE):
             return None
         elif not parsed.headers.get(ETAG) and (not is_erasure_coded or self._context.needs_archive_etag(policy_index)):
             return None
-        return record, parsed, self._address(parsed.path, policy_index)
+        return record, parsed, address
+
+    def _parse_commit(self, device: str, policy_index: int, record: ReceivedRecord) -> _Write:
+        record.method = COMMIT
+        if expected := self._expected.pop((device, policy_index, *record.fields), None):
+            return record, *expected
+        parsed = CommitRecord.parse(device, record.fields)
+        return record, parsed, self._context.address_for_change(parsed.path, policy_index)
 
     def _commit(self, device: str, policy_index: int, writes: list[_Write]) -> Callable[[], None] | None:
         """Runs in a thread of the drive, and returns Batch.follow_up. The statuses are valid only if it returns."""
