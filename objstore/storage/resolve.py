@@ -178,12 +178,12 @@ def _lone_data(name: str) -> LiveSet:
     return LiveSet(file, None, None, None, (), ()) if kind == DATA else _resolve((name,))
 
 
-@lru_cache(maxsize=1024)
 def _with_marker(names: tuple[str, str]) -> LiveSet:
     """Resolves a fragment and its commit marker, which is the usual case on a packed, erasure-coded policy."""
-    (kind, file), marker = _parse(names[0]), names[1]
-    if kind == _FRAGMENT and file is not None and names[0] == f"{marker[: -len(DURABLE)]}#{file.fragment_index}{DATA}":
-        return LiveSet(file, None, None, None, (), (), (file,), (ObjectFile(marker, file.timestamp),))
+    matched, (_, marker) = _FRAGMENT_FILE.match(names[0]), _parse(names[1])
+    if matched and marker and marker.name == matched[1] + DURABLE and not is_marked_committed(names[0]):
+        file = ObjectFile(names[0], marker.timestamp, None, int(matched[2]))
+        return LiveSet(file, None, None, None, (), (), (file,), (marker,))
     return _resolve(names)
 
 

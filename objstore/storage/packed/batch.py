@@ -28,7 +28,7 @@ from objstore.storage.packed.drive import PolicyDrive
 from objstore.storage.packed.log import Transaction
 from objstore.storage.packed.objects import ObjectParts, file_names
 from objstore.storage.packed.records import ADDED, BODY_BYTES_MAX, ONLY, encode_metadata
-from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, names_of
+from objstore.storage.packed.rows import ENTRY_BYTES, NAME_SIZE_AT, awaits_marker, names_of
 from objstore.storage.promises import HELD_S, Promise, WriteAdmission
 from objstore.storage.replicas import DamagedObject, NameMismatch
 from objstore.storage.resolve import (
@@ -135,7 +135,11 @@ class RecordWrites:
     def commit_version(self, address: ObjectAddress, timestamp: Timestamp, is_forced: bool) -> CommitResult:
         """Commits the records of a version. It is MISSING if it also has a file, which needs its own commit."""
         transaction, key, name = self._transaction, bytes.fromhex(address.hash_hex), marker_name(timestamp)
-        records, files = names_of(transaction.row(key)), self._files_of(address) if self._has_files else ()
+        row, files, marker = transaction.row(key), self._files_of(address) if self._has_files else (), name.encode()
+        if not files and awaits_marker(row, marker) and not self._may_have_aborts():
+            transaction.add(ADDED, key, marker, _NO_METADATA, b"", 0, transaction.now_ticks)
+            return CommitResult.COMMITTED
+        records = names_of(row)
         live, layout = resolve({*records, *files} if files else records), self._drive.layout
         result = commit_result(
             live,
@@ -145,7 +149,7 @@ class RecordWrites:
         if result is not CommitResult.COMMITTED:
             return result
         if name not in records and any(file.name in records for file in unmarked(live, timestamp)):
-            transaction.add(ADDED, key, name.encode(), _NO_METADATA, b"", 0, transaction.now_ticks)
+            transaction.add(ADDED, key, marker, _NO_METADATA, b"", 0, transaction.now_ticks)
             if files:
                 self._superseded.append((address, resolve({*records, *files, name}).obsolete))
         has_file = files and any(file.name not in records for file in files_of(live, timestamp))

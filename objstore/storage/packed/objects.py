@@ -28,7 +28,7 @@ from objstore.storage.files.metadata import BadMetadata
 from objstore.storage.files.reader import MAX_LISTINGS, FileBody, effective_headers, read_metadata
 from objstore.storage.fragments import Wanted, focused, fragment_in
 from objstore.storage.packed.records import Record
-from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, NAME_SIZE_AT, entries_of, names_of
+from objstore.storage.packed.rows import ENTRY, ENTRY_BYTES, NAME_SIZE_AT, committed_index, entries_of, names_of
 from objstore.storage.packed.view import LogView
 from objstore.storage.replicas import DamagedObject, NameMismatch, OpenReplica, times_of
 from objstore.storage.resolve import LiveSet, resolve
@@ -61,11 +61,11 @@ class ObjectParts(NamedTuple):
 
     @property
     def live(self) -> LiveSet:
-        return resolve(self.names)
+        return resolve(self.names if self.files else names_of(self.row))
 
     def open(self, address: ObjectAddress, wanted: Wanted = None) -> StoredObject | Absent:
         """Opens the object. If the address has no name, it gets the stored one. Raises NameMismatch."""
-        everything = resolve(self.names)
+        everything = self.live
         live = everything if wanted is None else focused(everything, wanted)
         data = live.data
         if data is None:
@@ -89,7 +89,7 @@ class ObjectParts(NamedTuple):
         )
 
     def open_replica(self, fragment: Fragment | None = None) -> OpenReplica | None:
-        everything = resolve(self.names)
+        everything = self.live
         live = focused(everything, fragment)
         times = times_of(live)
         if times is None:
@@ -119,7 +119,7 @@ class ObjectParts(NamedTuple):
         if not row or self.read is None:
             return None
         encoded = name.encode()
-        if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT] and row[ENTRY_BYTES:] == encoded:
+        if row[ENTRY_BYTES : ENTRY_BYTES + row[NAME_SIZE_AT]] == encoded:
             position, size, _, _, _ = ENTRY.unpack_from(row)
             return self.read(self.key, encoded, position, size)
         entry = entries_of(row).get(name)
@@ -167,12 +167,19 @@ def look_up(fs: Fs, view: Callable[[], LogView | None], key: bytes, directory: s
     files = file_names(directory)
     current = view()
     row = b"" if current is None else current.row(key)
-    if files or not row or len(row) != ENTRY_BYTES + row[NAME_SIZE_AT] or row.endswith(b".meta"):
+    if files or not _is_whole(row):
         later = file_names(directory)
         files = later if later == files else tuple(sorted({*files, *later}))
         if not files and not row and current is not None and (again := view()) is not None and again.row(key):
             return look_up(fs, view, key, directory)
     return ObjectParts(fs, key, row, None if current is None else current.read, directory, files)
+
+
+def _is_whole(row: bytes) -> bool:
+    """Returns whether a row is one complete PUT or DELETE, which cannot be the remainder of a move out of the log."""
+    if row and len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
+        return not row.endswith(b".meta")
+    return committed_index(row) is not None
 
 
 def consistently(look: Callable[[], ObjectParts], use: Callable[[ObjectParts], T]) -> T:

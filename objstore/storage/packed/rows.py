@@ -26,7 +26,8 @@ NAME_SIZE_AT = ENTRY_BYTES - 1
 NAME_BYTES_MAX = 255
 _FRAGMENT_INDEX = re.compile(rb"#[0-9]+")
 _COMMITTED = re.compile(
-    rb".{%d}[\x17-\x19]([0-9]{10}\.[0-9]{5})#(0|[1-9][0-9]{0,2})\.data.{%d}\x18\1\.durable" % ((NAME_SIZE_AT,) * 2),
+    rb".{%d}[\x17-\x19](?P<fragment>(?P<time>[0-9]{10}\.[0-9]{5})#(?P<index>0|[1-9][0-9]{0,2})\.data)"
+    rb".{%d}\x18(?P<marker>(?P=time)\.durable)" % (NAME_SIZE_AT, NAME_SIZE_AT),
     re.DOTALL,
 )
 """Two entries, each of which ends with the size of its name and the name."""
@@ -61,6 +62,8 @@ def names_of(row: bytes) -> tuple[str, ...]:
         return ()
     if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
         return (row[ENTRY_BYTES:].decode(),)
+    if matched := _COMMITTED.fullmatch(row):
+        return matched["fragment"].decode(), matched["marker"].decode()
     return tuple(map(bytes.decode, _encoded_names(row)))
 
 
@@ -70,7 +73,12 @@ def committed_index(row: bytes) -> int | None:
     Nearly every row of an erasure-coded policy has this form, and needs no parsing of timestamps.
     """
     matched = _COMMITTED.fullmatch(row)
-    return None if matched is None else int(matched[2])
+    return None if matched is None else int(matched["index"])
+
+
+def awaits_marker(row: bytes, marker: bytes) -> bool:
+    """Returns whether a row is just the prepared fragment that this marker commits. False is always a safe result."""
+    return _COMMITTED.fullmatch(row + ENTRY.pack(0, 0, 0, 0, len(marker)) + marker) is not None
 
 
 def restricted(row: bytes, names: Collection[str]) -> bytes:
@@ -93,11 +101,11 @@ def fingerprint(key: bytes, row: bytes) -> int:
     They do not depend on the indexes of fragments either, so that all members of a partition have the same.
     """
     if len(row) == ENTRY_BYTES + row[NAME_SIZE_AT]:
-        names = row[ENTRY_BYTES:]
+        names = _FRAGMENT_INDEX.sub(b"#", row[ENTRY_BYTES:])
+    elif matched := _COMMITTED.fullmatch(row):
+        names = b"%b#.data %b" % matched.group("time", "marker")
     else:
-        names = b" ".join(sorted(_encoded_names(row)))
-    if b"#" in names:
-        names = _FRAGMENT_INDEX.sub(b"#", names)
+        names = _FRAGMENT_INDEX.sub(b"#", b" ".join(sorted(_encoded_names(row))))
     return int.from_bytes(md5(key + names, usedforsecurity=False).digest()[:8]) >> 1
 
 
