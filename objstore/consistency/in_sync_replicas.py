@@ -39,10 +39,6 @@ class InSyncReplicas:
     def record(self, node: ReplicaLocation, headers: Mapping[str, str]) -> None:
         """Records a primary's response, which replaces its previous one."""
         index = node.index or 0
-        if STALE in headers:
-            self._devices.pop(index, None)
-        else:
-            self._devices[index] = node.id
         if self._slots is not None and index in self._slots.pair:
             self._pair.add(index)
         text = headers.get(PRIMARIES)
@@ -50,7 +46,14 @@ class InSyncReplicas:
             named = primaries_in(text)
             if self._slots is not None and not named.isdisjoint(self._slots.devices):
                 named |= self._slots.devices
-            self.named = named if self.named is None else self.named & named
+            if named is not self.named:
+                named = self.named = named if self.named is None else named.intersection(self.named)
+                self._devices = {each: device for each, device in self._devices.items() if device in named}
+        device = node.id
+        if STALE in headers or (self.named is not None and device not in self.named):
+            self._devices.pop(index, None)
+        else:
+            self._devices[index] = device
 
     def lose(self, node: ReplicaLocation) -> None:
         """Forgets the response of a primary that has since failed."""
@@ -60,11 +63,10 @@ class InSyncReplicas:
     @property
     def indexes(self) -> Set[int]:
         """The indexes of the members that have responded and count."""
-        named = self.named
-        found = {index for index, device in self._devices.items() if named is None or device in named}
+        found = set(self._devices)
         return found if self._slots is None or len(self._pair) == 2 else found - self._slots.pair
 
     @property
     def slots(self) -> Set[int]:
         """The replica slots of those members."""
-        return self.indexes if self._slots is None else self._slots.touched(self.indexes)
+        return set(self._devices) if self._slots is None else self._slots.touched(self.indexes)

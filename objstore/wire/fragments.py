@@ -142,7 +142,10 @@ class FragmentVersions(NamedTuple):
     def headers(self) -> dict[str, str]:
         """Returns X-Objstore-Versions, or {} if the drive has nothing."""
         items = [f"{at.internal}#{index}{'#d' if is_committed else ''}" for at, index, is_committed in self.fragments]
-        items += [f"{at.internal}#{kind}" for at, kind in ((self.deleted, _DELETED), (self.posted, _POSTED)) if at]
+        if self.deleted:
+            items.append(f"{self.deleted.internal}#{_DELETED}")
+        if self.posted:
+            items.append(f"{self.posted.internal}#{_POSTED}")
         return {VERSIONS: ",".join(items)} if items else {}
 
     def swift_headers(self) -> dict[str, str]:

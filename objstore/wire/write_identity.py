@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from objstore.core.memo import by_name
 from objstore.core.timestamp import Timestamp
 from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.fragments import FRAGMENT_INDEX, OBJECT_ETAG
@@ -28,17 +29,18 @@ class WriteIdentity(NamedTuple):
     @classmethod
     def of(cls, headers: Mapping[str, str]) -> WriteIdentity:
         """Takes the headers that a drive stores, or returns for a read."""
-        metadata = [
-            (name, value)
-            for name, value in headers.items()
-            if name.startswith(_METADATA) and value and not name.startswith(_OF_ONE_DRIVE)
-        ]
+        metadata = [(name, value) for name in filter(_is_shared_metadata, headers) if (value := headers[name])]
         etag = headers.get(OBJECT_ETAG) or headers.get("etag", "").strip('"')
         return cls(etag, headers.get("content-type", ""), tuple(sorted(metadata)))
 
     def below_post(self) -> WriteIdentity:
         """Returns the part that no POST changes."""
         return WriteIdentity(self.etag, "", tuple(item for item in self.metadata if item[0].startswith(_SYSMETA)))
+
+
+@by_name
+def _is_shared_metadata(name: str) -> bool:
+    return name.startswith(_METADATA) and not name.startswith(_OF_ONE_DRIVE)
 
 
 def is_same_write(stored: Mapping[str, str], received: Mapping[str, str]) -> bool:

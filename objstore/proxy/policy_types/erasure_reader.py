@@ -18,6 +18,7 @@ from objstore.consistency.quorum import fragment_read_quorum
 from objstore.core.http import ranges
 from objstore.core.http.conditional import Conditions, PreconditionResult, range_applies
 from objstore.core.http.ranges import ByteSpan
+from objstore.core.memo import by_name
 from objstore.core.timestamp import Timestamp
 from objstore.erasure.layout import archive_range
 from objstore.http.protocol.head import ResponseHead
@@ -284,13 +285,16 @@ def _describes(head: ResponseHead, times: ReplicaTimes) -> bool:
 
 def _object_headers(head: ResponseHead, version: ArchiveVersion) -> dict[str, str]:
     """Returns the headers of an archive as a server with the whole object would send them."""
-    headers = {
-        key: value for key, value in head.headers.items() if not (key in _OF_THE_ARCHIVE or is_fragment_header(key))
-    }
+    headers = {name: head.headers[name] for name in filter(_describes_object, head.headers)}
     headers["etag"] = f'"{version.etag}"'
     headers["content-length"] = str(version.layout.size)
     headers[DURABLE] = headers[WRITTEN]
     return headers
+
+
+@by_name
+def _describes_object(name: str) -> bool:
+    return name not in _OF_THE_ARCHIVE and not is_fragment_header(name)
 
 
 def _without_body(

@@ -110,12 +110,13 @@ class FragmentSources:
         """
         if self._latest is not None and self._latest[0] == number:
             return self._latest[1]
-        needed = self._version.layout.scheme.data_fragments
+        layout = self._version.layout
+        needed, extent = layout.scheme.data_fragments, (layout.archive_offset(number), layout.fragment_size(number))
         fragments: dict[ArchiveSource, VerifiedFragment] = {}
         tried: set[int] = set()
         while True:
             for source in [each for each in self._sources if each not in fragments]:
-                if (fragment := self._read(source, number, tried)) is not None:
+                if (fragment := self._read(source, number, extent, tried)) is not None:
                     fragments[source] = fragment
             if len(fragments) >= needed and (pieces := self._decoded(fragments)) is not None:
                 self._latest = number, pieces
@@ -127,11 +128,16 @@ class FragmentSources:
         for source in list(self._sources):
             self._drop(source)
 
-    def _read(self, source: ArchiveSource, number: int, tried: set[int]) -> VerifiedFragment | None:
-        """Returns a source's fragment of a segment, or drops the source. Adds the drive to `tried` if it was read."""
-        node, layout, timeout_s = source.node, self._version.layout, self._place.settings.recoverable_node_timeout
+    def _read(
+        self, source: ArchiveSource, number: int, extent: tuple[int, int], tried: set[int]
+    ) -> VerifiedFragment | None:
+        """Returns a source's fragment of a segment, or drops the source. Adds the drive to `tried` if it was read.
+
+        extent: The offset and size of the fragment in its archive.
+        """
+        node, timeout_s = source.node, self._place.settings.recoverable_node_timeout
         try:
-            data = source.read(layout.archive_offset(number), layout.fragment_size(number), timeout_s)
+            data = source.read(*extent, timeout_s)
             if data is None:
                 self._drop(source)
                 return None

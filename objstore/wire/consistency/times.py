@@ -201,8 +201,12 @@ def primaries_in(text: str) -> frozenset[int]:
 def timestamp_in(headers: Mapping[str, str], name: str) -> Timestamp:
     """Returns the timestamp in a header, or ZERO if it is missing or invalid."""
     text = headers.get(name)
-    if not text:
-        return ZERO
+    return _parsed(text) if text else ZERO
+
+
+@lru_cache(maxsize=256)
+def _parsed(text: str) -> Timestamp:
+    """The result is cached, because the responses to one read repeat the same few timestamps."""
     try:
         return Timestamp.parse(text)
     except InvalidTimestamp:
