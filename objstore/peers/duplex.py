@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from urllib.parse import quote
 
-from objstore.http.client.api import LAST_CHUNK, BadResponse, PeerBroken, PeerConnection, chunk_head
+from objstore.http.client.api import LAST_CHUNK, BadResponse, PeerBroken, PeerConnection, chunk, chunk_head
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendCaller
 from objstore.peers.failure import NodeFailure
@@ -50,7 +50,7 @@ class DuplexRequest:
         if self._gathered_bytes:
             data = b"".join(self._gathered)
             self._gathered, self._gathered_bytes = [], 0
-            self._connection.send(b"".join((chunk_head(len(data)), data, b"\r\n")), self._timeout_s)
+            self._connection.send(chunk(data), self._timeout_s)
             self.sent += len(data)
 
     def read_line(self) -> str:

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Sequence
 from mmap import mmap
 
-from objstore.http.client.api import PeerBroken, chunk_head
+from objstore.http.client.api import PeerBroken, chunk
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange
 from objstore.peers.sinks import Piece, UploadSink
@@ -111,5 +111,5 @@ class SharedMemorySink(UploadSink):
         return True
 
     def _send_chunk(self, data: bytes) -> None:
-        self._backlog.append(chunk_head(len(data)) + data + b"\r\n")
+        self._backlog.append(chunk(data))
         self._line_due_s = green.monotonic() + PROGRESS_S

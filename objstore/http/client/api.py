@@ -12,7 +12,7 @@ from objstore.http.client.connecting import connected
 from objstore.http.client.connection import PIECES_AT_MOST, PeerConnection
 from objstore.http.client.errors import BadResponse, ConnectFailed, ConnectTimedOut, PeerBroken, PeerError, PeerTimedOut
 from objstore.http.client.pool import ConnectionPool
-from objstore.http.protocol.framing import LAST_CHUNK, chunk_head
+from objstore.http.protocol.framing import LAST_CHUNK, chunk, chunk_head
 from objstore.http.protocol.head import ResponseHead
 from objstore.http.status import HTTPStatus
 
@@ -28,6 +28,7 @@ __all__ = [
     "PeerError",
     "PeerTimedOut",
     "ResponseHead",
+    "chunk",
     "chunk_head",
     "connected",
     "request",

@@ -20,6 +20,7 @@ __all__ = [
     "FramingLimits",
     "LengthDecoder",
     "UntilCloseDecoder",
+    "chunk",
     "chunk_head",
 ]
 
@@ -48,6 +49,11 @@ class FramingLimits:
     extension_bytes: int = 16384
     trailer_count: int = 32
     trailer_bytes: int = 8192
+
+
+def chunk(data: bytes) -> bytes:
+    """Returns a whole chunk. Empty data would end the body."""
+    return b"%x\r\n%b\r\n" % (len(data), data)
 
 
 def chunk_head(size: int) -> bytes:

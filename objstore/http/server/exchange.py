@@ -14,7 +14,7 @@ from email.utils import formatdate
 from typing import Any, Protocol
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow
-from objstore.http.protocol.framing import LAST_CHUNK, chunk_head
+from objstore.http.protocol.framing import LAST_CHUNK, chunk
 from objstore.http.protocol.head import FIELD_NAME, RequestHead, encode_lines, head_bytes
 from objstore.http.protocol.lines import LineResponder
 from objstore.http.server.input import CONTINUE, RequestInput
@@ -206,7 +206,7 @@ class ServerExchange:
         if self._is_chunked:
             size = len(data)
             if size:
-                self._sink.send_framed(b"".join((chunk_head(size), data, b"\r\n")), size)
+                self._sink.send_framed(chunk(data), size)
         else:
             self._sink.send(data)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar, cast
 
 from objstore.core.errors import BadRequest, ClientDisconnected, ClientTooSlow, DomainError
@@ -126,17 +126,15 @@ class RequestInput:
         """Sends another 100 Continue and starts a second chunked body. The first must have been read to its end."""
         reader = self._reader
         assert reader.is_done, "the first sequence is not read to its end"
-        self._continue_headers = headers
-        self.owes_continue = True
-        self._reading(lambda: None)
+        self.send_continue(headers)
         self._received_before += reader.received
         self._reader = BodyReader(self._stream, ChunkedDecoder(self._limits), reader.rest)
 
     # For a body whose content arrives by other means
 
-    def send_continue(self) -> None:
-        """Sends another 100 Continue, without headers."""
-        self._continue_headers, self.owes_continue = [], True
+    def send_continue(self, headers: Iterable[tuple[str, str]] = ()) -> None:
+        """Sends another 100 Continue."""
+        self._continue_headers, self.owes_continue = list(headers), True
         self._reading(lambda: None)
 
     def count_bypassed(self, size_bytes: int) -> None:

@@ -17,13 +17,13 @@ from objstore.core.policy import ErasureScheme
 from objstore.erasure.encoder import EncodedFragment, Encoder
 from objstore.erasure.layout import Layout
 from objstore.http.body import RequestBody
-from objstore.http.client.api import LAST_CHUNK, PeerTimedOut, chunk_head
+from objstore.http.client.api import LAST_CHUNK, PeerTimedOut, chunk, chunk_head
 from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendExchange, wait_for_completed
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks
 from objstore.proxy.write.fragment_write import archive_metadata, ignore_later_changes, listed_values
 from objstore.proxy.write.replicated_write import FINAL_TIMEOUT_S, ReplicatedWrite
-from objstore.proxy.write.upload import StreamedUpload, chunk
+from objstore.proxy.write.upload import StreamedUpload
 from objstore.runtime import green
 from objstore.runtime.checksum import crc_text
 from objstore.wire.object_put import CRC_FOOTER, commit_document, mime_epilogue, mime_preamble

@@ -23,6 +23,7 @@ from dataclasses import dataclass, field
 from objstore.core.errors import BodyTooLarge, ClientDisconnected
 from objstore.core.timestamp import Timestamp
 from objstore.http.body import RequestBody
+from objstore.http.client.api import chunk
 from objstore.peers.shared_sink import sink_of
 from objstore.peers.sinks import Piece, UploadSink, UploadSinks
 from objstore.proxy.nodes.order import WriteCandidates
@@ -199,10 +200,6 @@ class StreamedUpload:
 
     def _footers(self, footers: dict[str, str]) -> bytes:
         return chunk(mime_epilogue(self._boundary, footers))
-
-
-def chunk(data: bytes) -> bytes:
-    return b"%x\r\n%b\r\n" % (len(data), data)
 
 
 def _ending(sink: UploadSink, plain: bytes, checked: bytes) -> Sequence[Piece]:
