@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache
@@ -21,6 +22,7 @@ RETRY_S = 60.0
 """The time for which a process creates no file after the kernel has refused one."""
 _CREATION_S = 0.25
 """The longest time for which a 100 Continue waits while the kernel looks for huge pages."""
+_log = logging.getLogger("objstore.object")
 
 
 class SharedMemoryFilePool:
@@ -66,6 +68,9 @@ class SharedMemoryFilePool:
             job.cancel()
             # In a burst of uploads, the time runs out in the queue although the kernel has pages to give.
             if job.error is not None or not is_queued:
+                if not self._retry_at_s:
+                    reason = job.error or "no huge pages in time"
+                    _log.info("reason=%r: large uploads use sockets while shared memory is unavailable", str(reason))
                 self._retry_at_s = green.monotonic() + RETRY_S
             return None
 

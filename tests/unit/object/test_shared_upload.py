@@ -44,3 +44,14 @@ def test_a_timeout_suspends_creation_only_if_one_file_took_all_the_time(pool, mo
     assert not gets_file(0.001)
     resumed.set()
     assert gets_file(60.0) == is_queued
+
+
+def test_the_first_fallback_to_sockets_is_logged_with_its_reason(pool, monkeypatch, caplog):
+    def refuse(*_):
+        raise OSError("no such advice")
+
+    monkeypatch.setattr(memory_file, "use_huge_pages", refuse)
+    monkeypatch.setattr(shared_upload, "RETRY_S", 0.0)
+    with caplog.at_level("INFO", "objstore.object"), pool.borrowed() as first, pool.borrowed() as second:
+        assert first is second is None
+    assert caplog.text.count("reason='no such advice'") == 1
