@@ -216,7 +216,9 @@ def test_records_prepare_and_commit_and_only_the_commit_holds_a_row(tmp_path, mo
     prepare = object_fields(f"/0{NAME}", T1.internal, WriteOrder.LAST, crc32c(b"archive"), headers)
     assert send(commit_fields(f"/0{NAME}", T1.internal)) == send(prepare, b"damaged") == (0, False)
     assert [send(prepare, b"archive") for _ in range(2)] == [(201, False), (0, False)]
-    assert send(commit_fields(f"/0{NAME}", T1.internal)) == (201, True)
+    for other in ([f"/0{NAME}", T2.internal], [f"/0{NAME}2", T1.internal], [f"/x{NAME}", T1.internal], [[], {}]):
+        assert send(json.dumps(other)) == (0, False)
+    assert [send(commit_fields(f"/0{NAME}", T1.internal)) for _ in range(2)] == [(201, True)] * 2
     eventually(lambda: pending(node), "the unconfirmed row is kept")
     assert (ROW[2].encode() in pending(node)[0].read_bytes(), versions(node)) == (True, (Fragment(T1, 1),))
     node.app.close()

@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from objstore.consistency.sync_state import SyncState, SyncStateStore
-from objstore.core.errors import Corrupt, DeviceUnavailable
+from objstore.core.errors import Corrupt, DeviceUnavailable, DomainError
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.packed import records, recovery
 from objstore.storage.packed.log import CHECK_INTERVAL_S
@@ -95,6 +95,16 @@ def test_a_damaged_row_of_the_index_is_not_taken_for_a_damaged_object(filled, st
     edit_index(tmp_path, "UPDATE objects SET row = zeroblob(46)")
     assert missing(start()) == []
     assert not (tmp_path / "sda" / "quarantined").exists()
+
+
+def test_a_damaged_row_of_the_index_fails_only_its_own_write_of_a_batch(filled, start, tmp_path):
+    edit_index(tmp_path, f"UPDATE objects SET row = zeroblob(46) WHERE key = x'{address(0).hash_hex}'")
+    with start().batch("sda", 0) as batch:
+        batch.expect([address(0), address(1)])
+        with pytest.raises(DomainError):
+            batch.delete(address(0), ts(NOW + 1))
+        batch.delete(address(1), ts(NOW + 1))
+    assert missing(start()) == [1]
 
 
 def test_a_drive_serves_nothing_while_its_index_is_incomplete(filled, start, tmp_path, monkeypatch):
