@@ -27,6 +27,7 @@ from objstore.peers.unresponsive import UnresponsiveServers
 from objstore.proxy.nodes.error_limit import ErrorLimiter
 from objstore.proxy.nodes.fault_log import FaultLog
 from objstore.proxy.nodes.order import Key, NodeOrder, Ordering, Timings, WriteCandidates
+from objstore.proxy.read.damaged_archives import DamagedArchives
 from objstore.proxy.read.database_quorum import DatabaseQuorumRead
 from objstore.proxy.read.first_response import FirstResponseRead, ReadTimeouts
 from objstore.proxy.read.plan import ReadPlan
@@ -138,6 +139,7 @@ class Services:
             settings.error_suppression_limit, settings.error_suppression_interval, clock, UnresponsiveServers()
         )
         self.faults = FaultLog(self.errors, logger)
+        self.damaged_archives = DamagedArchives(self.caller, settings.node_timeout)
         self._call_context = PrimaryCallContext(self.caller, self.faults, PlainPeers(clock))
         self._timed_call_context = replace(self._call_context, timings=self.timings)
         self._order = self._ordered(settings)

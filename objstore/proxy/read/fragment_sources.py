@@ -21,6 +21,7 @@ from objstore.erasure.layout import Layout, archive_range
 from objstore.http.client.api import PeerError
 from objstore.peers.exchange import BackendExchange, BackendRequest
 from objstore.proxy.read.archive_sources import ArchiveSource, source_of
+from objstore.proxy.read.damaged_archives import DamageReport
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.wire.consistency.times import timestamp_in
@@ -147,6 +148,10 @@ class FragmentSources:
             self._services.faults.failed(node, error)
         except BadFragment as error:
             self._services.logger.error("device=%s path=%s: %s", node.name, self._place.path, error)
+            members, timestamp = self._place.members, self._version.timestamp
+            self._services.damaged_archives.report(
+                DamageReport(node, members, self._request, self._use_replication, timestamp, self._decoder)
+            )
         tried.add(node.id)
         self._failed.append(node.id)
         self._drop(source)

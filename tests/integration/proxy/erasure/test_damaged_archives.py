@@ -1,0 +1,42 @@
+"""An archive in which a read finds damage is quarantined, unless the object needs its other segments."""
+
+import pytest
+
+from objstore.proxy.read.damaged_archives import DamagedArchives
+from tests.integration.proxy.erasure.conftest import SEGMENT, body_of
+from tests.support.storage_nodes import eventually
+
+BODY = body_of(120 * SEGMENT)
+"""The archives are too large for a server to verify them before it sends a range."""
+
+
+@pytest.fixture
+def examined(monkeypatch):
+    found, examine = [], DamagedArchives._examine
+    monkeypatch.setattr(DamagedArchives, "_examine", lambda self, damage: found.append(examine(self, damage)))
+    return found
+
+
+def read_segment(site, number):
+    start = number * SEGMENT
+    assert site.get({"range": f"bytes={start}-{start + 99}"}).body == BODY[start : start + 100]
+
+
+@pytest.mark.parametrize(("damaged", "kept"), [([0], [1, 2, 3]), ([0, 1], [1, 2, 3]), ([0, 1, 2], [0, 1, 2, 3])])
+def test_the_archive_goes_only_if_k_others_are_intact(site, examined, damaged, kept):
+    site.put(BODY)
+    for index in damaged:
+        site.damage(index, 5 + index)
+    read_segment(site, 5)
+    eventually(lambda: examined, "the archive is examined")
+    assert [index for index in range(4) if site.files(index)] == kept
+    read_segment(site, 5)
+
+
+def test_the_archive_stays_while_too_few_others_respond(site, examined):
+    site.put(BODY)
+    site.damage(0, 5)
+    with site.refusing(lambda index, environ: index > 1 and environ.get("HTTP_RANGE") == "bytes=0-"):
+        read_segment(site, 5)
+        eventually(lambda: examined, "the archive is examined")
+    assert site.files(0)
