@@ -25,7 +25,7 @@ STEPS = {
     "votes": "Keep the other nodes running until the backfill has finished.",
     "near-full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
     "full": "Add a drive: objstore drive add {directory} {node} NEW_DRIVE",
-    "quarantined": "No action is needed if the other replicas are intact. Replication replaces the quarantined items.",
+    "quarantined": "Replication replaces the items. Once they are readable, empty the drive's quarantined directory.",
     "async-pending": "Check that all container servers are running and that their drives are not overloaded.",
     "events": "Check that the target is running and reachable: objstore events list {directory}",
     "pass-failed": "Check {directory}/log/daemons-{node}.log for each failure.",

@@ -158,8 +158,9 @@ def _replace(
     waiting = 0 if change.is_lost else builder.waiting_count(now_s, {device.id for device in found})
     if waiting:
         raise ChangeRefused(
-            f"{ring} ring: {waiting} of the drive's partitions have another replica that is still moving; wait "
-            f"{math.ceil(builder.seconds_until_moves(now_s) / 60)} min, or use --lost if the drive is dead"
+            f"{ring} ring: {waiting} of the drive's partitions have moved within min_part_hours; wait "
+            f"{math.ceil(builder.seconds_until_moves(now_s) / 60)} min, add {change.by} and drain {change.drive} "
+            "instead, or use --lost if the drive is dead"
         )
     for device in found:
         (builder.transfer_device if keeps_old else builder.replace_device)(device.id, change.by, now_s=now_s)
@@ -187,7 +188,7 @@ def _remove(
         )
         waiting = builder.waiting_count(now_s, {device.id for device in found})
         if waiting:
-            notes.append(f"{ring} ring: {waiting} of the affected partitions have another replica that is still moving")
+            notes.append(f"{ring} ring: {waiting} of the affected partitions have a replica that may still be moving")
     else:
         what = f"{change.node.name}/{change.drive}" if isinstance(change, RemoveDrive) else change.node.name
         _refuse_not_empty(builder, ring, change, found, what)

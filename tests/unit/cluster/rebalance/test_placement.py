@@ -121,7 +121,7 @@ def test_a_replacement_takes_exactly_what_the_old_drive_had():
 
 def test_a_replacement_waits_for_replicas_on_their_way_unless_the_drive_is_dead():
     builder = placed(make_builder(drives=2), AddDrives(node(5), 5, (NewDrive("d1", 100.0),))).builder
-    with pytest.raises(ChangeRefused, match="another replica that is still moving; wait 60 min"):
+    with pytest.raises(ChangeRefused, match="have moved within min_part_hours; wait 60 min"):
         placed(builder, ReplaceDrive(node(2), "d1", "d9"))
     assert placed(builder, ReplaceDrive(node(2), "d1", "d9", is_lost=True)).builder
     assert placed(builder, ReplaceDrive(node(2), "d1", "d9"), NOW_S + HOUR_S).builder
