@@ -189,7 +189,7 @@ class ObjectChanges:
         for _ in range(ATTEMPTS - 1):
             written = write(WriteAttempt(stamp, WriteOrder.LAST))
             retry_at = retry_timestamp(
-                request, stamp, written.counted_replies, self._services.clock.now(), written.fragment_quorum
+                request, stamp, written.counted_replies, self._services.clock.now(), written.quorum.quorum
             )
             if retry_at is None:
                 return stamp, written

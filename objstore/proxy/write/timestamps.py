@@ -63,7 +63,7 @@ def retry_timestamp(
     A write can stand if a majority accepted it and it met only writes made while it was in flight. It cannot if it met
     its own timestamp: two proxies have then chosen the same one, and replicas would keep different bodies forever.
 
-    quorum: The number of replicas that must have accepted it, if a majority is not enough.
+    quorum: The number of replicas that must have accepted it, if a majority of those that responded is not enough.
     """
     newest = max(map(_conflict_of, replies), default=ZERO)
     if newest < stamp or request.header("x-timestamp") is not None:
