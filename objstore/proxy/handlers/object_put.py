@@ -205,8 +205,10 @@ class ObjectPuts:
                 needs_footers=UPLOAD_FOOTERS in request.environ or request.environ.get(_ROW_ETAG_KEY, "")[:1] == ";",
                 is_strong=is_strong,
             )
-            replies = [*upload.write.replies, *upload.write.ready_heads]
-            stamp = retry_timestamp(request, change.stamp, replies, self._services.clock.now())
+            write = upload.write
+            # The servers that were ready for a refused upload will not store it, so they do not let it stand.
+            replies = [*write.replies, *(write.ready_heads if upload.is_open else ())]
+            stamp = retry_timestamp(request, change.stamp, replies, self._services.clock.now(), write.quorum.quorum)
             if stamp is None or attempt == ATTEMPTS:
                 break
             upload.abandon()

@@ -14,6 +14,7 @@ from objstore.http.status import HTTPStatus
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.policy_types.erasure_reader import ErasureReader
 from objstore.proxy.policy_types.interface import Planner
+from objstore.proxy.policy_types.overwrite_check import is_overwritten
 from objstore.proxy.policy_types.replicated_writer import ReplicatedWriter
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.fragment_upload import FragmentUpload
@@ -21,14 +22,9 @@ from objstore.proxy.write.fragment_write import FragmentWrite
 from objstore.proxy.write.replicated_write import ReplicatedWrite
 from objstore.proxy.write.update_targets import Headers, RequestPlan
 from objstore.proxy.write.upload import new_boundary
-from objstore.runtime import green
 from objstore.wire.consistency.promise import WriteOrder, plain_headers
-from objstore.wire.consistency.times import ReplicaTimes, timestamp_in
 from objstore.wire.fragments import lists_prepared
 from objstore.wire.object_put import Framing
-
-_PAUSES_S = (0.0, 0.02, 0.1, 0.4, 1.0, 2.0)
-"""The pauses before each check of whether a conflicting write has been committed."""
 
 
 class ErasureWriter:
@@ -65,7 +61,8 @@ class ErasureWriter:
         absent = [reply for reply in write.replies if reply.status == HTTPStatus.NOT_FOUND]
         if write.quorum.has_success or not any(lists_prepared(reply.headers) for reply in absent):
             return write
-        self._current(list(write.replicas.requests[0].headers), is_thorough=True)
+        request = BackendRequest("HEAD", self._place.path, plain_headers(list(write.replicas.requests[0].headers)))
+        self._reader().head(request, is_newest=True, is_thorough=True)
         return write if order is WriteOrder.PROMISED else copies.post(plan, order).repeating(write)
 
     def delete(self, plan: RequestPlan, order: WriteOrder = WriteOrder.BY_DATE) -> ReplicatedWrite:
@@ -76,20 +73,8 @@ class ErasureWriter:
         return self._services.new_write(self._place, plan, self._use_replication, {"is_strong": is_strong}, quorum)
 
     def _checking_conflicts(self, write: ReplicatedWrite, headers: Headers) -> ReplicatedWrite:
-        write.is_overwritten = partial(self._is_overwritten, headers)
+        write.is_overwritten = lambda: is_overwritten(self._reader(), self._place.path, headers)
         return write
 
-    def _is_overwritten(self, headers: Headers) -> bool:
-        """Returns whether reads return this write or a later one. A later one that is only prepared may still fail."""
-        stamp = timestamp_in({name.lower(): value for name, value in headers}, "x-timestamp")
-        for pause_s in _PAUSES_S:
-            green.sleep(pause_s)
-            if self._current(headers).data >= stamp:
-                return True
-        return False
-
-    def _current(self, headers: Headers, *, is_thorough: bool = False) -> ReplicaTimes:
-        request = BackendRequest("HEAD", self._place.path, plain_headers(headers))
-        reader = ErasureReader(self._services, self._place, self._use_replication)
-        found = reader.head(request, is_newest=True, is_thorough=is_thorough)
-        return ReplicaTimes.of(found.is_found, found.headers)
+    def _reader(self) -> ErasureReader:
+        return ErasureReader(self._services, self._place, self._use_replication)

@@ -8,6 +8,8 @@ from __future__ import annotations
 from objstore.http.client.api import LAST_CHUNK
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.policy_types.interface import Planner
+from objstore.proxy.policy_types.overwrite_check import is_overwritten
+from objstore.proxy.policy_types.replicated_reader import ReplicatedReader
 from objstore.proxy.services import RingLocation, Services
 from objstore.proxy.write.batched_write import BatchablePlan, BatchedWrite
 from objstore.proxy.write.replicated_write import ReplicatedWrite
@@ -39,7 +41,11 @@ class ReplicatedWriter:
     ) -> StreamedUpload:
         boundary = new_boundary()
         plan = planner([*headers, *Framing(boundary, length).headers()], b"")
-        return self.open(plan, boundary, needs_footers=needs_footers, is_strong=is_strong)
+        upload = self.open(plan, boundary, needs_footers=needs_footers, is_strong=is_strong)
+        if not upload.is_open and self._place.settings.is_strong:  # One replica's 409 is enough to refuse an upload.
+            reader = ReplicatedReader(self._services, self._place, self._use_replication)
+            upload.write.is_overwritten = lambda: is_overwritten(reader, self._place.path, headers)
+        return upload
 
     def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
         return self.send(plan, order, ignores_404_after_success=True)

@@ -44,7 +44,7 @@ def write_with_retries(
     """Calls write() with this timestamp, and with later ones while it conflicts. Returns the last with its result."""
     written = write(stamp)
     for _ in range(ATTEMPTS - 1):
-        raised = retry_timestamp(request, stamp, written.replies, clock.now(), written.fragment_quorum)
+        raised = retry_timestamp(request, stamp, written.replies, clock.now(), written.quorum.quorum)
         if raised is None:
             break
         was_taken = written.quorum.is_strong and is_done_by_quorum(written, request.method)

@@ -8,10 +8,13 @@ from types import SimpleNamespace
 import pytest
 
 from objstore.consistency.sync_state import mark_stale
+from objstore.consistency.write_quorum import WriteQuorum
 from objstore.core.timestamp import Timestamp
 from objstore.http.wsgi.request import Request
 from objstore.object.consistency import aborted_writes
 from objstore.object.context import ObjectContext
+from objstore.proxy.handlers import object_put, object_write
+from objstore.proxy.policy_types import overwrite_check
 from objstore.proxy.write import timestamps
 from objstore.proxy.write.replicated_write import WriteReply
 from objstore.proxy.write.timestamps import retry_timestamp, write_with_retries
@@ -90,11 +93,22 @@ def test_a_write_that_meets_something_later_every_time_has_the_date_of_the_last_
     def write(stamp):
         tried.append(stamp)
         replies = [WriteReply(0, *refused(stamp.ticks + 600), b"")]
-        return SimpleNamespace(fragment_quorum=0, replies=replies, quorum=SimpleNamespace(is_strong=False))
+        return SimpleNamespace(replies=replies, quorum=WriteQuorum(1))
 
     request = Request(make_environ("PUT", "/v1/a/c/o"))
     assert write_with_retries(request, SimpleNamespace(now=lambda: NOW), OWN, write)[0] == tried[-1]
     assert len(tried) == timestamps.ATTEMPTS
+
+
+@pytest.mark.parametrize(("slot_count", "expected"), [(3, OWN), (4, NOW), (5, NOW)])
+def test_a_contested_write_stands_only_with_a_majority_of_all_slots(slot_count, expected):
+    def write(stamp):
+        responses = [TAKEN, TAKEN, refused(505) if stamp == OWN else TAKEN]
+        replies = [WriteReply(slot, *response, b"") for slot, response in enumerate(responses)]
+        return SimpleNamespace(replies=replies, counted_replies=replies, quorum=WriteQuorum(slot_count, is_strong=True))
+
+    request = Request(make_environ("PUT", "/v1/a/c"))
+    assert write_with_retries(request, SimpleNamespace(now=lambda: NOW), OWN, write)[0] == expected
 
 
 def test_what_an_internal_client_dictates_stays():
@@ -261,6 +275,28 @@ def test_a_write_that_was_read_and_replaced_while_it_was_under_way_does_not_come
     go_on.set()
     assert writing.join().status in (201, 202, 204)
     assert strong.found() == (b"newer", None)
+
+
+@pytest.mark.parametrize(("size", "attempts"), [(3, 5), (100_000, 5), (100_000, 1)])
+def test_a_put_is_not_lost_to_a_later_write_that_has_failed(strong, monkeypatch, size, attempts):
+    monkeypatch.setattr(object_put, "ATTEMPTS", attempts)
+    monkeypatch.setattr(overwrite_check, "_PAUSES_S", (0.0,))
+    strong.proxy.put(PATH, body=b"old")
+    began = strong.proxy.app._services.clock.now()
+    with Away(strong.nodes, strong.primaries[0]), Away(strong.nodes, strong.primaries[1]):
+        strong.proxy.put(PATH, body=b"on one replica")
+    monkeypatch.setattr(object_write, "timestamp_of", lambda *_: began)
+    status = strong.proxy.put(PATH, body=b"n" * size).status
+    assert status == 201 or attempts == 1
+    strong.hold(lambda _: False, lambda node, _: node == strong.primaries[2])
+    assert status == 503 or strong.found() in ((b"n" * size, None), (b"on one replica", None))
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_the_last_attempt_of_an_upload_counts_as_overwritten_by_an_acknowledged_write(strong, monkeypatch, method):
+    monkeypatch.setattr(object_put, "ATTEMPTS", 1)
+    strong.proxy.request(method, PATH)
+    assert strong.slow.put(PATH, body=bytes(100_000)).status == 202
 
 
 @pytest.fixture
