@@ -19,7 +19,8 @@ from objstore.db.merge import ContainerRow, ObjectRow, merge_container, merge_ob
 MANY = 100
 """The number of new rows from which they are counted in bulk. The trigger takes three times as long as the insert."""
 
-_NAMES_PER_QUERY = 500
+_QUERY_SIZES = (1, 16, 128)
+"""The numbers of names that a query can have. A connection keeps each distinct statement in memory."""
 _COUNTING = "object_insert_policy_stat"
 
 _SELECT_OBJECTS = (
@@ -149,6 +150,8 @@ def _winner(stored: ObjectRow | None, incoming: ObjectRow) -> ObjectRow | None:
 
 def _stored(connection: sqlite3.Connection, query: str, names: Sequence[str]) -> Iterator[tuple[Any, ...]]:
     distinct = list(dict.fromkeys(names))
-    for start in range(0, len(distinct), _NAMES_PER_QUERY):
-        chunk = distinct[start : start + _NAMES_PER_QUERY]
-        yield from connection.execute(query.format(",".join("?" * len(chunk))), chunk)
+    size = next((each for each in _QUERY_SIZES if each >= len(distinct)), _QUERY_SIZES[-1])
+    for start in range(0, len(distinct), size):
+        chunk = distinct[start : start + size]
+        chunk += chunk[-1:] * (size - len(chunk))
+        yield from connection.execute(query.format(",".join("?" * size)), chunk)
