@@ -46,6 +46,9 @@ from objstore.wire.request import RESERVED_TOO, of_policy
 MACHINE_LIFE_S = 5.0
 """A change made through another node is seen within this time."""
 ABSENT_LIFE_FACTOR = 0.1
+RENEWAL_USES, RENEWAL_S = 200, 0.1
+"""An entry that has been used this often is fetched again in the background, this long before it expires. All requests
+for a busy container would otherwise wait while its servers merge their pending rows."""
 _ENTRIES_AT_MOST = 10_000
 _UNDECIDED_S, _POLL_INTERVAL_S = 5.0, 0.05
 _IS_LINK_TO_VERSION = "x-object-sysmeta-versions-symlink"
@@ -53,12 +56,13 @@ _LINK_TARGET = "x-object-sysmeta-symlink-target"
 _CACHED = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Entry:
     info: AccountInfo | ContainerInfo
     slot: int
     stamp: int
     expires_s: float
+    use_count: int = 0
 
 
 class InfoCache:
@@ -94,13 +98,13 @@ class InfoCache:
 
         fresh: Bypasses the cache, whose object and byte counts are soon outdated.
         """
-        found = None if fresh else self._cached(f"/{account}/{container}")
+        found = None if fresh else self._cached(f"/{account}/{container}", environ)
         if not isinstance(found, ContainerInfo):
             found = self.container_leased(environ, account, container, fresh=fresh)
             if self._is_undecided(found):  # Such info is never cached.
                 found = self._await_decision(environ, account, container)
         if not account.startswith(self._system_prefix):
-            owner = self._cached(f"/{account}") or self.account(environ, account)
+            owner = self._cached(f"/{account}", environ) or self.account(environ, account)
             if owner.status in _CACHED:
                 return ContainerInfo(status=HTTPStatus.NOT_FOUND)
         return found
@@ -208,15 +212,28 @@ class InfoCache:
             done.set()
         return found
 
-    def _cached(self, name: str) -> AccountInfo | ContainerInfo | None:
+    def _cached(self, name: str, environ: Environ | None = None) -> AccountInfo | ContainerInfo | None:
+        """Returns a valid entry's info. With the environ of a request, it also starts a renewal that is due."""
         entry = self._entries.get(name)
-        if (
-            entry is None
-            or entry.stamp != self._services.generations.tokens[entry.slot]
-            or entry.expires_s < self._services.clock.monotonic()
-        ):
+        if entry is None or entry.stamp != self._services.generations.tokens[entry.slot]:
             return None
+        left_s = entry.expires_s - self._services.clock.monotonic()
+        if left_s < 0:
+            return None
+        entry.use_count += 1
+        if left_s < RENEWAL_S and entry.use_count > RENEWAL_USES and environ is not None:
+            entry.use_count = 0
+            green.spawn(self._renew, name, dict(environ))
         return entry.info
+
+    def _renew(self, name: str, environ: Environ) -> None:
+        if name in self._fetching:
+            return
+        account, _, container = name[1:].partition("/")
+        if container:
+            self.container_leased(environ, account, container, fresh=True)
+        else:
+            self.account(environ, account, fresh=True)
 
     def _keep(self, name: str, info: AccountInfo | ContainerInfo, stamp: int, fetched_s: float, life_s: float) -> None:
         if isinstance(info, ContainerInfo) and (info.is_closed or self._is_undecided(info)):

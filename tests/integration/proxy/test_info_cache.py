@@ -71,3 +71,44 @@ def test_who_waited_for_an_answer_that_tells_nothing_asks_himself(proxy, monkeyp
 
     monkeypatch.setattr(infos, "container_now", fetch_after_a_failure)
     assert sorted(at_once(proxy)) == [200] * 7 + [503]
+
+
+@pytest.fixture
+def renewal(proxy, monkeypatch):
+    """Starts the renewal of the container's info, and holds back its response until the returned future is set."""
+    infos, fetched, go_on = proxy.app.infos, green.Future(), green.Future()
+    fetch = infos.container_now
+
+    def fetch_slowly(*arguments):
+        monkeypatch.setattr(infos, "container_now", fetch)
+        found = fetch(*arguments)
+        fetched.set()
+        go_on.wait()
+        return found
+
+    for name in ("LEASE_S", "RENEWAL_S"):
+        monkeypatch.setattr(info_cache, name, 60.0)
+    infos.container({}, "AUTH_a", "c", fresh=True)
+    monkeypatch.setattr(infos, "container_now", fetch_slowly)
+    for _ in range(info_cache.RENEWAL_USES + 1):
+        assert not fetched.is_set
+        infos.container({}, "AUTH_a", "c")
+        green.sleep(0)
+    fetched.wait(30)
+    return go_on
+
+
+def test_requests_do_not_wait_for_the_renewal_of_a_busy_entry(proxy, renewal):
+    entries = proxy.app.infos._entries
+    before = entries["/AUTH_a/c"].expires_s
+    assert proxy.get(PATH).status == 200
+    renewal.set()
+    eventually(lambda: entries["/AUTH_a/c"].expires_s > before, "the entry is renewed")
+
+
+def test_a_renewal_does_not_bring_back_info_that_has_changed_meanwhile(proxy, renewal):
+    infos = proxy.app.infos
+    assert proxy.post("/v1/AUTH_a/c", {"X-Container-Read": ".r:*"}).status == 204
+    renewal.set()
+    eventually(lambda: not infos._fetching, "the renewal has ended")
+    assert infos.container({}, "AUTH_a", "c").read_acl == ".r:*"
