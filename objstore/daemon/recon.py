@@ -38,7 +38,7 @@ def read(path: Path) -> dict[str, Any]:
     """Returns the content of a recon file, or {} if it is missing or malformed. Raises OSError if it cannot be read."""
     try:
         with open(path, "rb") as file:
-            return _parsed(file.read(SIZE_LIMIT))
+            return _parsed(_content(file.fileno()))
     except FileNotFoundError:
         return {}
 
@@ -65,19 +65,27 @@ def merge(path: Path, entries: Mapping[str, object]) -> None:
 
 def change(path: Path, entries_of: Callable[[Mapping[str, Any]], Mapping[str, object]]) -> None:
     """Like merge(), but computes the entries from the file's current content, under the file's lock."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    fd = _locked(path)
     try:
-        with open(os.dup(fd), "rb") as file:
-            known = _parsed(file.read(SIZE_LIMIT))
+        fd = _locked(path)
+    except FileNotFoundError:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        fd = _locked(path)
+    try:
+        before = _content(fd)
+        known = _parsed(before)
         for key, value in entries_of(known).items():
             if value == {}:
                 known.pop(key, None)
             else:
                 known[key] = value
-        _replace(path, json.dumps(known).encode() + b"\n")
+        if (content := json.dumps(known).encode() + b"\n") != before:
+            _replace(path, content)
     finally:
         os.close(fd)
+
+
+def _content(fd: int) -> bytes:
+    return os.read(fd, min(os.fstat(fd).st_size, SIZE_LIMIT))
 
 
 def _locked(path: Path) -> int:

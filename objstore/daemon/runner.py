@@ -222,9 +222,15 @@ class Runner(Generic[J]):
 
     def _run_discovered(self, jobs: Callable[[], Iterator[J]], pace: Pacer, tally: _Tally) -> bool:
         backlog: Backlog[J] = Backlog(BACKLOG)
-        self._workers = [green.spawn(self._work, backlog, pace, tally) for _ in range(self._schedule.concurrency)]
+        self._workers = []
+
+        def submit(job: J) -> None:
+            if len(self._workers) < self._schedule.concurrency:  # Most passes of an idle node need no worker.
+                self._workers.append(green.spawn(self._work, backlog, pace, tally))
+            backlog.put(job)
+
         try:
-            is_discovered = self._discover(jobs, backlog, tally)
+            is_discovered = self._discover(_lazily(jobs), submit, tally)
             backlog.close()
             for task in self._workers:
                 _join(task)
@@ -233,13 +239,12 @@ class Runner(Generic[J]):
                 task.kill()
         return is_discovered
 
-    def _discover(self, jobs: Callable[[], Iterator[J]], backlog: Backlog[J], tally: _Tally) -> bool:
+    def _discover(self, found: Iterator[J], submit: Callable[[J], None], tally: _Tally) -> bool:
         try:
-            found = self._search(lambda: iter(jobs()))
             while not self._is_stopping:
                 batch, end = self._search(partial(_next_batch, found, self._clock.monotonic))
                 for job in batch:
-                    backlog.put(job)
+                    submit(job)
                 if isinstance(end, StopIteration):
                     return True
                 if end is not None:
@@ -322,6 +327,8 @@ class Runner(Generic[J]):
     def _run_safely(self, job: J) -> Counts:
         self._busy += 1
         try:
+            if not job.device:
+                return self._pass.run(job)
             return self._unless_stalled(partial(self._pass.run, job), partial(self._check_drive_of, job))
         except DeviceUnavailable as error:
             _log.warning("daemon=%s job=%r problem=%r: job not completed", self.name, job.key, str(error))
@@ -500,6 +507,11 @@ class _Tally:
             dict(self._counts),
             is_whole and not self._counts[FAILURES],
         )
+
+
+def _lazily(jobs: Callable[[], Iterator[J]]) -> Iterator[J]:
+    """Leaves the call of jobs(), which may read a drive, to the thread that takes the first job."""
+    yield from jobs()
 
 
 def _next_batch(found: Iterator[J], monotonic: Callable[[], float]) -> tuple[list[J], Exception | None]:

@@ -68,3 +68,10 @@ def test_whoever_holds_the_lock_for_ever_stops_nobody_for_ever(path, monkeypatch
         os.close(fd)
     merge(path, {"a": 3})
     assert read(path) == {"a": 3}
+
+
+def test_a_report_that_changes_nothing_leaves_the_file_in_place(path):
+    merge(path, {"a": 1})
+    with path.open() as before:
+        merge(path, {"a": 1, "absent": {}})
+        assert os.fstat(before.fileno()).st_nlink == 1
