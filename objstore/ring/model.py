@@ -137,6 +137,7 @@ class Ring:
         "_nodes",
         "_primaries",
         "_tiers",
+        "__weakref__",
     )
 
     def __init__(

@@ -1,7 +1,7 @@
 """A ring that is reloaded when its file changes, because operators replace ring files while servers run.
 
-Each process has one instance for each ring. There is no background task: an access checks the file with stat(), at most
-once per interval. An invalid file never replaces a valid ring. See doc/formats/rings.md.
+There is no background task: an access checks the file with stat(), at most once per interval. An invalid file never
+replaces a valid ring. See doc/formats/rings.md.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
-from objstore.ring.formats.ring_file import RingFileError, load
+from objstore.ring.formats.ring_file import RingFileError, load_shared
 from objstore.ring.lookup import primary_ids
 from objstore.ring.model import ReplicaLocation, Ring
 from objstore.runtime.clock import Clock, SystemClock
@@ -119,7 +119,7 @@ class ReloadingRing:
         _logger.info("ring reloaded: path=%s version=%s was=%s", self.path, self._ring.version, old.version)
 
     def _load(self) -> Ring:
-        ring = load(self.path)
+        ring = load_shared(self.path)
         if problem := self._problem_of(ring):
             raise RingFileError(self.path, problem)
         return ring

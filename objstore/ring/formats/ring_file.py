@@ -6,11 +6,14 @@ a file is raised as a RingFileError. v1.py and v2.py implement the two format ve
 
 from __future__ import annotations
 
+import hashlib
+import os
 import struct
 from collections.abc import Callable
 from pathlib import Path
 from types import ModuleType
 from typing import BinaryIO, TypeVar
+from weakref import WeakValueDictionary
 
 from objstore.core.errors import DomainError
 from objstore.ring.formats import header_json, v1, v2
@@ -20,8 +23,11 @@ from objstore.runtime.disk.fs import Fs
 
 MAGIC = b"R1NG"
 _FILE_MODE = 0o644
+_BLOCK_BYTES = 1 << 16
 _PREAMBLE = struct.Struct("!4sH")
 _FORMATS = {v1.VERSION: v1, v2.VERSION: v2}
+_shared: WeakValueDictionary[bytes, Ring] = WeakValueDictionary()
+"""The rings that this process is using, by the digest of their files."""
 T = TypeVar("T")
 
 
@@ -39,6 +45,14 @@ def load(path: str | Path) -> Ring:
     return _opened(path, read)
 
 
+def load_shared(path: str | Path) -> Ring:
+    """Works like load(), but callers get the same instance for files with the same content.
+
+    The daemons of a node follow its rings in about thirty places, and one table can take many megabytes.
+    """
+    return _opened(path, _read_shared)
+
+
 def load_header(path: str | Path) -> RingHeader:
     """Reads only the header of a ring file, without reading or validating its table. Raises RingFileError."""
     return _opened(path, _read_header)
@@ -49,6 +63,25 @@ def read(file: BinaryIO) -> Ring:
     reader = GzipReader(file)
     ring: Ring = _format_of(reader).read(reader)
     return ring
+
+
+def _read_shared(file: BinaryIO) -> Ring:
+    digest = _digest(file)
+    ring = _shared.get(digest)
+    if ring is None:
+        file.seek(0)
+        ring = read(file)
+        if _digest(file) == digest:  # `cp` overwrites a file in place.
+            _shared[digest] = ring
+    return ring
+
+
+def _digest(file: BinaryIO) -> bytes:
+    digest = hashlib.sha256()
+    file.seek(0)
+    for _ in range(0, os.fstat(file.fileno()).st_size, _BLOCK_BYTES):
+        digest.update(file.read(_BLOCK_BYTES))
+    return digest.digest()
 
 
 def _read_header(file: BinaryIO) -> RingHeader:

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import weakref
 
 import pytest
 
@@ -81,3 +82,19 @@ def test_without_a_first_ring_the_error_is_raised_each_time_until_there_is_one(t
             _ = ring.current
     save(make_ring(version=1), path)
     assert ring.current.version == 1
+
+
+def test_followers_of_a_file_share_its_ring_only_while_they_use_it(path, clock):
+    save(make_ring(version=4711), path)
+    first, second = (ReloadingRing(path, 15.0, clock) for _ in range(2))
+    assert first.current is second.current
+    old = weakref.ref(first.current)
+    save(make_ring(version=4712), path)
+    assert (ReloadingRing(path).current.version, first.current.version) == (4712, 4711)
+    clock.advance(15)
+    assert first.current is second.current and old() is None
+
+
+def test_a_shared_ring_must_still_pass_each_check(path):
+    ring = ReloadingRing(path)
+    assert ring.find() is not None and ReloadingRing(path, problem_of=lambda _: "too few replicas").find() is None
