@@ -32,13 +32,17 @@ def change_token_of(directory: str, now_s: float, more_ns: int = 0) -> bytes:
     try:
         found = os.stat(directory)
     except (FileNotFoundError, NotADirectoryError):
-        return _packed(0, 0, 0)
+        return missing_directory_token()
     except OSError:
         return UNSTABLE
     # A ctime in the future is as good as an old one: the next change will set a different ctime.
     if abs(now_s - max(found.st_ctime_ns, more_ns) / 1e9) < STABLE_AFTER_S:
         return UNSTABLE
     return _packed(found.st_ino, found.st_ctime_ns, more_ns)
+
+
+def missing_directory_token() -> bytes:
+    return _packed(0, 0, 0)
 
 
 _pack = struct.Struct("<QQ").pack

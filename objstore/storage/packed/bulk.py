@@ -44,11 +44,13 @@ class BulkAccess:
     def digests(self, partitions: Iterable[int]) -> Iterator[bytes]:
         self.drive.log.checked_view()
         group: dict[int, dict[str, str]] = {}
+        partitions = list(partitions)
+        with_files = self.drive.may_have_files(partitions)
         for partition in partitions:
             if partition in group:
                 yield from self._digests(group)
                 group = {}
-            group[partition] = self._file_hashes(str(partition))
+            group[partition] = self._file_hashes(str(partition)) if partition in with_files else {}
             # Hashing files can be slow, and the caller stops when its time is up.
             if group[partition] or len(group) >= _DIGESTS_AT_ONCE:
                 yield from self._digests(group)
@@ -63,8 +65,9 @@ class BulkAccess:
         """
         view = self.drive.log.view() if file_hashes else None
         sums = {} if view is None else view.sums_of(list(file_hashes), self.drive.power())
+        with_files = self.drive.may_have_files(list(file_hashes))
         for partition, before in file_hashes.items():
-            hashes = self._file_hashes(str(partition))
+            hashes = self._file_hashes(str(partition)) if partition in with_files else {}
             # Files that have changed in between yield a digest that no other replica has.
             salt = b"" if hashes == before else os.urandom(DIGEST_BYTES)
             state = sums.get(partition, EMPTY), sorted(without_indexes(hashes).items()) if hashes else [], salt

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import uuid
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -99,6 +99,17 @@ class PolicyDrive:
     def has_no_files(self) -> bool:
         """Returns True if the log's is the only subdirectory. Not every file system counts them in st_nlink."""
         return os.stat(self.top).st_nlink == 3
+
+    def may_have_files(self, partitions: Sequence[int]) -> Collection[int]:
+        """Returns the partitions, without those that are known to have no directory.
+
+        One listing is cheaper than a failed lookup for each partition, unless the drive has many more directories.
+        """
+        with suppress(OSError):
+            if 3 <= os.stat(self.top).st_nlink <= 3 + len(partitions):
+                listed = set(os.listdir(self.top))
+                return {each for each in partitions if str(each) in listed}
+        return set(partitions)
 
     def hash_of(self, path: str) -> str:
         parts = path.split("/", 3)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
@@ -12,6 +11,7 @@ from objstore.core.change_tokens import TOKEN_BYTES, UNSTABLE
 from objstore.core.hashing import HashSecrets
 from objstore.core.timestamp import Timestamp
 from objstore.runtime.clock import Clock
+from objstore.runtime.disk.change_tokens import missing_directory_token
 from objstore.runtime.disk.devices import NO_RESERVE, Devices, Reserve
 from objstore.runtime.disk.errors import disk_errors
 from objstore.runtime.disk.fs import Fs
@@ -44,8 +44,6 @@ from objstore.storage.resolve import LiveSet, data_name, meta_name, resolve, tom
 from objstore.storage.separate_writes import SeparateWrites
 from objstore.wire.consistency.promise import UnresolvedPromise, WriteOrder
 from objstore.wire.fragments import CommitResult, Fragment
-
-_POSITION = struct.Struct("<Q")
 
 
 class PackedEngine:
@@ -278,19 +276,20 @@ class PackedEngine:
         drive = self.drive(device, policy_index)
         with disk_errors(device):
             view = drive.log.checked_view()
-            # All missing directories have the same token, so a drive without files needs only one.
-            of_files = self._files.change_tokens(device, policy_index, partitions[:1], now_s) * len(partitions)
-            if view is None or not drive.has_no_files():
-                of_files = self._files.change_tokens(device, policy_index, partitions, now_s)
             if view is None:
-                return of_files
-            power = drive.power()
-            log = repr((view.identity, view.head.epoch, power)).encode()
+                return self._files.change_tokens(device, policy_index, partitions, now_s)
+            listed, power = list(drive.may_have_files(partitions)), drive.power()
+            of_files = dict(zip(listed, self._files.change_tokens(device, policy_index, listed, now_s), strict=True))
+            log, missing = repr((view.identity, view.head.epoch, power)).encode(), missing_directory_token()
+            digests = {
+                token: int.from_bytes(blake2b(log + token, digest_size=TOKEN_BYTES).digest())
+                for token in {missing, *of_files.values()}
+            }
             return [
-                blake2b(log + _POSITION.pack(position) + token, digest_size=TOKEN_BYTES).digest()
-                if token != UNSTABLE
-                else UNSTABLE
-                for position, token in zip(view.last_changes(partitions, power), of_files, strict=True)
+                UNSTABLE
+                if (token := of_files.get(partition, missing)) == UNSTABLE
+                else (digests[token] ^ position).to_bytes(TOKEN_BYTES)
+                for partition, position in zip(partitions, view.last_changes(partitions, power), strict=True)
             ]
 
     def drive(self, device: str, policy_index: int) -> PolicyDrive:

@@ -63,7 +63,7 @@ class LogTail:
         self._keys: list[bytes] = []
         self._positions = array("Q")
         self._grouped = (0, 0)
-        self._groups: dict[int, tuple[int, set[bytes]]] = {}
+        self._groups: dict[int, tuple[int, list[bytes]]] = {}
         self._summed: _Summed | None = None
 
     @property
@@ -135,16 +135,16 @@ class LogTail:
             summed.record_count = len(self._keys)
         return summed.changes
 
-    def by_partition(self, power: int) -> dict[int, tuple[int, set[bytes]]]:
-        """Returns the end position of the last record, and the changed keys, of each partition that has changed."""
+    def by_partition(self, power: int) -> dict[int, tuple[int, list[bytes]]]:
+        """Returns the end position of the last record, and the key of every record, for each changed partition."""
         grouped_power, count = self._grouped
         if grouped_power != power:
             self._groups, count = {}, 0
         groups, shift = self._groups, 32 - power
         for key, position in zip(self._keys[count:], self._positions[count:], strict=True):
             partition = int.from_bytes(key[:4]) >> shift
-            keys = groups[partition][1] if partition in groups else set()
-            keys.add(key)
+            keys = groups[partition][1] if partition in groups else []
+            keys.append(key)
             groups[partition] = position, keys
         self._grouped = power, len(self._keys)
         return groups

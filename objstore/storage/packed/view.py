@@ -206,10 +206,10 @@ class LogView:
                     found.discard(partition)
             return found
 
-    def _has_records(self, partition: int, power: int, changed: set[bytes]) -> bool:
+    def _has_records(self, partition: int, power: int, changed: list[bytes]) -> bool:
         if any(map(self.tail.rows.get, changed)):
             return True
-        return not changed.issuperset(self.index.rows(*key_range(partition, power), len(changed) + 1))
+        return not set(changed).issuperset(self.index.rows(*key_range(partition, power), len(changed) + 1))
 
     def _changed_keys(self, partition: int, power: int) -> Iterable[bytes]:
         group = self.tail.by_partition(power).get(partition)
