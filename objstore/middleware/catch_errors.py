@@ -27,6 +27,7 @@ from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.response import Response, page, plain
 
 _EXTRA_LENGTH = 32
+_ID_BYTES, _ID_DIGITS, _IDS_AT_ONCE = 11, 21, 64
 _CLIENTS_FAULT = (BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow)
 
 
@@ -48,6 +49,7 @@ class CatchErrors:
         self._suffix = quote(settings.trans_id_suffix)
         self._logger = logger or logging.getLogger("objstore.proxy")
         self._now = now
+        self._unused_digits: list[str] = []
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         transaction = self.transaction_id(environ.get("HTTP_X_TRANS_ID_EXTRA"))
@@ -65,10 +67,18 @@ class CatchErrors:
             return response(environ, lambda status, headers: start_with_ids(status, headers, sys.exc_info()))
 
     def transaction_id(self, extra: str | None = None) -> str:
-        text = f"tx{os.urandom(11).hex()[:21]}-{int(self._now()):010x}{self._suffix}"
+        text = f"tx{self._random_digits()}-{int(self._now()):010x}{self._suffix}"
         if extra:
             text += "-" + quote(extra[:_EXTRA_LENGTH], encoding="latin-1")
         return text
+
+    def _random_digits(self) -> str:
+        """Returns the random part of an id. Many ids share a system call."""
+        try:
+            digits = self._unused_digits.pop()
+        except IndexError:
+            digits, *self._unused_digits = os.urandom(_ID_BYTES * _IDS_AT_ONCE).hex(" ", _ID_BYTES).split()
+        return digits[:_ID_DIGITS]
 
     def _error_response(self, error: Exception, environ: Environ) -> Response:
         if isinstance(error, _CLIENTS_FAULT):

@@ -8,13 +8,13 @@ headers come only from filters, because the gatekeeper has removed the client's 
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping
 
 from objstore.authz.identity import IDENTITY_HEADERS
 from objstore.core.http.headers import LATER, environ_key, header_name, title
 from objstore.core.memo import by_name
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.runtime.process.current import own_pid
 from objstore.wire.consistency.lease import LEASED
 from objstore.wire.consistency.times import DIGEST, PRIMARIES, STALE
 from objstore.wire.update_targets import NEVER_OF_CLIENTS
@@ -109,7 +109,7 @@ def trace_headers(environ: Environ) -> list[tuple[str, str]]:
 
 def agent() -> str:
     """Returns "proxy-server <pid>". The pid is read each time, because workers fork after import."""
-    return f"{_AGENT_NAME} {os.getpid()}"
+    return f"{_AGENT_NAME} {own_pid()}"
 
 
 def client_headers(headers: Mapping[str, str]) -> dict[str, str]:

@@ -34,8 +34,7 @@ LOG_INFO = "objstore.log_info"
 
 _ABSENT = "-"
 _SAFE = "/%:,;=?&+@!$'()*~[]"
-_NEED_NO_QUOTES = re.compile(rf"[A-Za-z0-9_.\n{re.escape(_SAFE)}-]*\Z").match
-"""Matches newline-joined texts if none of them needs quoting."""
+_NEEDS_NO_QUOTES = re.compile(rf"[A-Za-z0-9_.{re.escape(_SAFE)}-]*").fullmatch
 _PARAMETER = re.compile(r"(?<=[?&])([^=&?]+)=([^&]*)")
 _SECRET_PARAMETERS = frozenset(
     {
@@ -112,7 +111,7 @@ class LineTemplate:
         form: list[str] = []
         keys: list[tuple[int, str]] = []
         fields: list[tuple[int, Field]] = []
-        self._are_raw: list[bool] = []
+        are_raw: list[bool] = []
         for literal, name, spec, conversion in Formatter().parse(template):
             form.append(literal.replace("%", "%%"))
             if name is not None:
@@ -121,11 +120,12 @@ class LineTemplate:
                 form.append("%s")
                 field, is_raw = _field(name)
                 if name in _ENVIRON_FIELDS:
-                    keys.append((len(self._are_raw), _ENVIRON_FIELDS[name]))
+                    keys.append((len(are_raw), _ENVIRON_FIELDS[name]))
                 else:
-                    fields.append((len(self._are_raw), field))
-                self._are_raw.append(is_raw)
+                    fields.append((len(are_raw), field))
+                are_raw.append(is_raw)
         self._format = "".join(form)
+        self._raw_places = [place for place, is_raw in enumerate(are_raw) if is_raw]
         self._disclosure = disclosure
         # Fields that only read the environ are fetched in one call. A permutation then restores the order.
         self._keys = [key for _, key in keys]
@@ -137,15 +137,15 @@ class LineTemplate:
         disclosure = self._disclosure
         found = [*map(exchange.environ.get, self._keys), *[field(exchange, disclosure) for field in self._fields]]
         texts = [found[place] or _ABSENT for place in self._order]
-        # Check all fields at once, because most lines need no quoting.
-        joined = "\n".join(texts)
-        if _NEED_NO_QUOTES(joined) is None or joined.count("\n") >= len(texts):
-            texts = [_quoted(text) if raw else text for text, raw in zip(texts, self._are_raw, strict=True)]
+        for place in self._raw_places:
+            if (text := texts[place]) is not _ABSENT and not _NEEDS_NO_QUOTES(text):
+                texts[place] = _quoted(text)
         return self._format % tuple(texts)
 
 
+@lru_cache(maxsize=32)
 def _quoted(text: str) -> str:
-    """Quotes a WSGI string so that it cannot break out of its field."""
+    """Quotes a WSGI string so that it cannot break out of its field. Most lines repeat a long User-Agent."""
     return quote(text, safe=_SAFE, encoding="latin-1", errors="replace")
 
 

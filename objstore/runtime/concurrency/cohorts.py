@@ -8,6 +8,7 @@ between stages, so a request is delayed only by the others in its cohort. See do
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -52,6 +53,14 @@ def next_stage() -> None:
         except BaseException:
             members.remove(thread)
             raise
+
+
+def after_others(function: Callable[[], object]) -> None:
+    """Calls a non-blocking function when the caller's cohort has ended, or at once if no other member is left."""
+    if getattr(current(), "cohort", None):
+        green.call_soon(function)
+    else:
+        function()
 
 
 def _run(hub: green.Hub, members: deque[Any]) -> None:

@@ -14,6 +14,7 @@ import signal
 import socket
 import sys
 import warnings
+from functools import cache
 
 from setproctitle import setproctitle
 
@@ -28,6 +29,15 @@ _libc = ctypes.CDLL(None, use_errno=True)
 class CannotDropPrivileges(Exception):
     def __init__(self, user: str, reason: str) -> None:
         super().__init__(f"cannot switch to user {user!r} ({reason})")
+
+
+@cache
+def own_pid() -> int:
+    """Works like os.getpid(), without a system call for each request."""
+    return os.getpid()
+
+
+os.register_at_fork(after_in_child=own_pid.cache_clear)
 
 
 def set_title(role: str, node: str, directory: str) -> None:

@@ -1,9 +1,9 @@
 """Log files: one line per event, `time level logger pid text key=value …`, rotated by size.
 
-Several processes may append to one file (the workers of a proxy): every line is one write() to a descriptor opened for
-appending. The process that finds the file too long rotates it under a lock, and the others then open the new file.
-There is no queue and no thread, so a line has reached the kernel when the call returns. A line break in a message is
-written as \\n, so that a client cannot forge a line.
+Several processes may append to one file (the workers of a proxy): each write() appends whole lines. The process that
+finds the file too long rotates it under a lock, and the others then open the new file. A line has reached the kernel
+when the call returns, except that the access log lines of one cohort of requests share a write(). A line break in a
+message is written as \\n, so that a client cannot forge a line.
 
 A supervisor can select JSON, or standard output (log_stream.py), for itself and all its children with using().
 """
@@ -22,6 +22,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from pathlib import Path
+
+from objstore.runtime.concurrency import cohorts
+from objstore.runtime.process.current import own_pid
 
 SIZE_LIMIT = 32 << 20
 KEPT = 4
@@ -46,7 +49,7 @@ class LineRecord(logging.LogRecord):
         self.levelname = logging.getLevelName(level)
         self.created = now
         self.msecs = int(now % 1 * 1000) + 0.0
-        self.process = os.getpid()
+        self.process = own_pid()
         self.exc_info = self.exc_text = self.stack_info = None
         self.pathname = self.filename = self.module = self.funcName = ""
         self.lineno = 0
@@ -107,20 +110,38 @@ class RotatedFile(logging.Handler):
         self._kept = kept
         self._fd = -1
         self._checked_at = 0.0
+        self._waiting: list[logging.LogRecord] = []
         self.setFormatter(LineFormatter())
 
     def emit(self, record: logging.LogRecord) -> None:
-        try:
-            line = self.format(record).encode("utf-8", "backslashreplace") + b"\n"
-            os.write(self._current(), line)
-        except Exception:  # A full drive must not fail a request. This is the logging module's rule for handlers.
-            self.handleError(record)
+        if type(record) is not LineRecord:
+            self.flush()
+            self._write([record])
+            return
+        self._waiting.append(record)
+        if len(self._waiting) == 1:
+            cohorts.after_others(self.flush)
+
+    def flush(self) -> None:
+        assert self.lock is not None
+        with self.lock:
+            records, self._waiting = self._waiting, []
+            if records:
+                self._write(records)
 
     def close(self) -> None:
+        self.flush()
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
         super().close()
+
+    def _write(self, records: list[logging.LogRecord]) -> None:
+        try:
+            text = "\n".join(map(self.format, records)) + "\n"
+            os.write(self._current(), text.encode("utf-8", "backslashreplace"))
+        except Exception:  # A full drive must not fail a request. This is the logging module's rule for handlers.
+            self.handleError(records[0])
 
     def _current(self) -> int:
         """Returns a descriptor of the file that is now at the path. The path is checked at most four times a second."""

@@ -25,8 +25,8 @@ def test_every_answer_has_both_ids_and_the_request_knows_it():
 
 def test_ids_differ_and_end_with_the_suffix():
     app = build(RecordingApp(), trans_id_suffix="-east")
-    ids = {send(app).headers["x-trans-id"] for _ in range(50)}
-    assert len(ids) == 50 and all(one.endswith("-east") for one in ids)
+    ids = {send(app).headers["x-trans-id"] for _ in range(200)}
+    assert len(ids) == 200 and all(one.endswith("-east") for one in ids)
 
 
 @pytest.mark.parametrize(

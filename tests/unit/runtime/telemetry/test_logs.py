@@ -1,9 +1,12 @@
 import logging
 import multiprocessing
+import os
 
 import pytest
 
-from objstore.runtime.telemetry.logs import RotatedFile
+from objstore.runtime import green
+from objstore.runtime.concurrency import cohorts
+from objstore.runtime.telemetry.logs import LineRecord, RotatedFile
 
 
 @pytest.fixture
@@ -97,3 +100,37 @@ def test_processes_that_rotate_one_file_lose_and_tear_nothing(tmp_path):
     found = [tuple(line.split()[2::3]) for path in tmp_path.iterdir() for line in lines(path)]
     expected = sorted((f"w{n}", f"number={number}") for n in range(3) for number in range(500))
     assert sorted((name, text) for name, text in found) == expected
+
+
+@pytest.mark.parametrize(
+    ("texts", "counts"), [(["a"], [1]), (["a", "b", "c"], [0, 0, 0]), (["a", "error", "b", ""], [0, 2, 2, 2])]
+)
+def test_the_access_lines_of_a_cohort_are_written_together_and_in_order(logger, tmp_path, texts, counts):
+    path = tmp_path / "a.log"
+    path.touch()
+    logger.addHandler(RotatedFile(path))
+
+    def request(text):
+        cohorts.join()
+        if text == "error":
+            logger.error(text)
+        elif text:
+            logger.handle(LineRecord(logger.name, logging.INFO, text))
+        return len(lines(path))
+
+    assert [task.join() for task in [green.spawn(request, text) for text in texts]] == counts
+    green.sleep(0)
+    green.sleep(0)
+    assert [line.split()[-1] for line in lines(path)] == [*filter(None, texts)]
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_a_forked_process_logs_its_own_pid():
+    def pid():
+        return LineRecord("a", logging.INFO, "").process
+
+    assert pid() == os.getpid()
+    child = multiprocessing.get_context("fork").Process(target=lambda: os._exit(pid() != os.getpid()))
+    child.start()
+    child.join()
+    assert child.exitcode == 0
