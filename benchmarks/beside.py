@@ -14,8 +14,10 @@ go to objects that were written just before the run, and half to the fill.
 
 Daemons process new writes for about a minute. Both servers therefore get an idle period after writes (--rest), so that
 no operation is charged for the work of another. The row `… with background work` has all the CPU time that a server has
-used from the first run of the operation to the end of that period. Disk space is the growth of a server's directories
-over the same time. Memory is the proportional set size of all processes after the last operation.
+used from the first run of the operation to the end of that period. That includes what the server uses when it is
+idle, so the next row subtracts this, at the lower rate of two idle periods before the first operation. Disk space is
+the growth of a server's directories over the same time. Memory is the proportional set size of all processes after the
+last operation.
 
 With --profile, each operation is then sent to objstore twice more, to show where its time goes: once to
 measure the shares of the processes and the kernel, and once under py-spy, which must be in PATH. For small writes,
@@ -289,14 +291,27 @@ def row(title: str, found: Sequence[Sequence[float]], wanted: float) -> str:
     return f"| {title} | {' | '.join(cells)} | {wanted:.2g} |"
 
 
-def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace) -> Iterator[str]:
-    """Measures a case and yields its table rows. ways: The other server's API, followed by objstore's."""
+def idle_shares(servers: Sequence[Server], seconds: float) -> list[float]:
+    """Returns the share of a core that each server uses during a period without requests."""
+    before_s = [server.used_s() for server in servers]
+    time.sleep(seconds)
+    return [seconds and (server.used_s() - start) / seconds for server, start in zip(servers, before_s, strict=True)]
+
+
+def measured(
+    case: Case, ways: Sequence[Api], options: argparse.Namespace, idle: Sequence[float] = (0.0, 0.0)
+) -> Iterator[str]:
+    """Measures a case and yields its table rows.
+
+    ways: The other server's API, followed by objstore's.
+    idle: Their idle_shares().
+    """
     count, servers = case.count_at(options.scale), [way.server for way in ways]
     total, is_local = count * options.runs, bool(servers[0].pids())
     rests = case.method in WRITES and CPU in case.wanted
     weighs = rests and bool(case.body) and all(server.folders for server in servers)
     before_bytes = [disk_bytes(server.folders) if weighs else 0 for server in servers]
-    before_s = [server.used_s() for server in servers]
+    before_s, began_s = [server.used_s() for server in servers], time.monotonic()
     found = [[way.once(case, number, count) for way in ways] for number in range(options.runs)]
     for figure, wanted in case.wanted.items():
         figure = LATENCY if figure == CPU and not is_local else figure
@@ -306,6 +321,9 @@ def measured(case: Case, ways: Sequence[Api], options: argparse.Namespace) -> It
     if rests and is_local:
         used_ms = [[(each.used_s() - start) * 1000 / total] for each, start in zip(servers, before_s, strict=True)]
         yield row(f"{case.title}: {CPU} with background work", used_ms, case.wanted[CPU])
+        elapsed_ms = (time.monotonic() - began_s) * 1000 / total
+        caused_ms = [[used - share * elapsed_ms] for (used,), share in zip(used_ms, idle, strict=True)]
+        yield row(f"{case.title}: the same, less idle use", caused_ms, case.wanted[CPU])
     if weighs:
         grown = [disk_bytes(each.folders) - start for each, start in zip(servers, before_bytes, strict=True)]
         yield row(f"{case.title}: KiB of disk", [[each / 1024 / total] for each in grown], DISK_TARGET)
@@ -320,10 +338,13 @@ def compare(cases: Sequence[Case], ways: Sequence[Api], options: argparse.Namesp
             way.prepare(case, range(options.runs), case.count_at(options.scale))
     os.sync()
     time.sleep(options.rest)  # The first operation must not be charged for these uploads.
+    periods = [idle_shares([way.server for way in ways], options.rest) for _ in range(2)]
+    idle = [min(shares) for shares in zip(*periods, strict=True)]
     yield "| | other server | objstore | ratio | target |\n|---|---|---|---|---|"
     for case in cases:
-        yield from measured(case, ways, options)
+        yield from measured(case, ways, options, idle)
     if ways[0].server.pids():
+        yield "| idle use, % of a core | {:.2f} | {:.2f} | | |".format(*(100 * share for share in idle))
         yield row("memory, MB", [[memory_bytes(way.server.pids()) / 1e6] for way in ways], MEMORY_TARGET)
 
 
