@@ -1,8 +1,10 @@
 """An archive in which a read finds damage is quarantined, unless the object needs its other segments."""
 
+from unittest.mock import Mock
+
 import pytest
 
-from objstore.proxy.read.damaged_archives import DamagedArchives
+from objstore.proxy.read.damaged_archives import RUNNING_MAX, DamagedArchives
 from tests.integration.proxy.erasure.conftest import SEGMENT, body_of
 from tests.support.storage_nodes import eventually
 
@@ -40,3 +42,13 @@ def test_the_archive_stays_while_too_few_others_respond(site, examined):
         read_segment(site, 5)
         eventually(lambda: examined, "the archive is examined")
     assert site.files(0)
+
+
+def test_a_worker_examines_few_archives_at_once_and_none_twice(examined):
+    archives = DamagedArchives(None, 1.0)
+    reports = [Mock(members=[], **{"decoder.layout.scheme.data_fragments": 2}) for _ in range(RUNNING_MAX + 1)]
+    for total in (RUNNING_MAX, RUNNING_MAX + 1):
+        for report in reports:
+            archives.report(report)
+        eventually(lambda: not archives._running, "the examinations have ended")
+        assert len(examined) == total
