@@ -6,6 +6,7 @@ consistency/write_quorum.py explains the rules by which the responses to each me
 from __future__ import annotations
 
 from objstore.http.client.api import LAST_CHUNK
+from objstore.http.status import HTTPStatus
 from objstore.proxy.nodes.order import WriteCandidates
 from objstore.proxy.policy_types.interface import Planner
 from objstore.proxy.policy_types.overwrite_check import is_overwritten
@@ -34,7 +35,10 @@ class ReplicatedWriter:
         # The ETag makes every server verify the body before storing it.
         plan = planner([*headers, ("Etag", etag), framing], body or LAST_CHUNK)
         candidates = self._place.writing(is_strong=order is WriteOrder.PROMISED)
-        return self._run(candidates, plan, order, {"counts_newer_as_stored": True}, body)
+        write = self._run(candidates, plan, order, {"counts_newer_as_stored": True}, body)
+        if not write.quorum.has_success and write.status == HTTPStatus.CONFLICT:
+            self._check_conflicts(write, headers)  # A later POST or a promise also causes a 409, and replaces no body.
+        return write
 
     def upload(
         self, planner: Planner, headers: Headers, length: int | None, *, needs_footers: bool, is_strong: bool
@@ -42,10 +46,15 @@ class ReplicatedWriter:
         boundary = new_boundary()
         plan = planner([*headers, *Framing(boundary, length).headers()], b"")
         upload = self.open(plan, boundary, needs_footers=needs_footers, is_strong=is_strong)
-        if not upload.is_open and self._place.settings.is_strong:  # One replica's 409 is enough to refuse an upload.
-            reader = ReplicatedReader(self._services, self._place, self._use_replication)
-            upload.write.is_overwritten = lambda: is_overwritten(reader, self._place.path, headers)
+        if not upload.is_open:  # One replica's 409 is enough to refuse an upload.
+            self._check_conflicts(upload.write, headers)
         return upload
+
+    def _check_conflicts(self, write: ReplicatedWrite, headers: Headers) -> None:
+        """Makes a refused PUT count as overwritten only if a read confirms that, under strong consistency."""
+        if self._place.settings.is_strong:
+            reader = ReplicatedReader(self._services, self._place, self._use_replication)
+            write.is_overwritten = lambda: is_overwritten(reader, self._place.path, headers)
 
     def post(self, plan: RequestPlan, order: WriteOrder) -> ReplicatedWrite:
         return self.send(plan, order, ignores_404_after_success=True)
