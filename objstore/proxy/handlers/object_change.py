@@ -24,7 +24,7 @@ from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response
 from objstore.peers.exchange import BackendRequest
-from objstore.proxy.consistency.conditional_write import ConditionalWrite, WriteAttempt, is_conditional
+from objstore.proxy.consistency.conditional_write import ConditionalWrite, WriteAttempt, is_conditional, may_be_stored
 from objstore.proxy.consistency.promises import PromiseOutcome, PromiseRound
 from objstore.proxy.consistency.removal_check import RemovalCheck
 from objstore.proxy.consistency.row_quorum import is_in_doubt, is_on_majority, resend_row
@@ -200,7 +200,10 @@ class ObjectChanges:
             if not self.is_withdrawn(change, stamp, written):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             stamp = retry_at
-        return stamp, write(WriteAttempt(stamp, WriteOrder.LAST))
+        written = write(WriteAttempt(stamp, WriteOrder.LAST))
+        if request.method != "PUT" and _is_refusal_in_doubt(written, request.method):
+            return failure(HTTPStatus.SERVICE_UNAVAILABLE)
+        return stamp, written
 
     def is_withdrawn(self, change: ObjectChange, stamp: Timestamp, written: ReplicatedWrite) -> bool:
         """Aborts the write. Returns whether no reader has seen it or will (proxy/consistency/write_abort.py)."""
@@ -380,6 +383,13 @@ def _row_headers(
         target_headers(CONTAINER, partition, nodes, use_replication=replicated)
         for nodes in (for_every_slot(assigned, ring.primaries(partition)) if is_coded else assigned)
     ]
+
+
+def _is_refusal_in_doubt(written: ReplicatedWrite, method: str) -> bool:
+    """Returns whether a write that conflicts have kept from a quorum may still take effect."""
+    if is_success(written.status) or not written.has_conflict or is_done_by_quorum(written, method):
+        return False
+    return may_be_stored(written) or any(is_done(method, reply.status) for reply in written.replies)
 
 
 def _creates_version(change: ObjectChange) -> bool:
