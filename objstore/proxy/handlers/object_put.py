@@ -217,7 +217,12 @@ class ObjectPuts:
 
     def _stored(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, etag: str) -> Response:
         """Returns the response to a PUT whose body has been sent with this timestamp."""
-        status = HTTPStatus.SERVICE_UNAVAILABLE if _has_taken_id(change, write) else write.settled(write.status)
+        status = write.status
+        # A failed conditional PUT cannot count as overwritten, because the later write may have had the same condition.
+        is_in_doubt = status == HTTPStatus.SERVICE_UNAVAILABLE and is_conditional(change.request)
+        status = (
+            HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt or _has_taken_id(change, write) else write.settled(status)
+        )
         if is_success(status):
             status = HTTPStatus.CREATED  # The commit of a fragment gets 202 if a later write has replaced it.
             is_listed = self._changes.is_visible(change, stamp, write, etag)
