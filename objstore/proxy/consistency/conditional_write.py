@@ -16,6 +16,7 @@ carries the client's `If-None-Match: *`, which each server evaluates against its
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from functools import partial
 from itertools import count
@@ -42,12 +43,15 @@ from objstore.proxy.write.timestamps import jittered_timestamp_after
 from objstore.proxy.write.update_targets import Headers
 from objstore.runtime import green
 from objstore.wire.consistency.promise import WriteOrder
-from objstore.wire.consistency.times import NOTHING, ReplicaTimes
+from objstore.wire.consistency.times import NOTHING, ReplicaTimes, timestamp_in
+from objstore.wire.object_read import CHANGED
 
 CONTENTION_TIMEOUT_S = 20.0
 """How long a write waits for competing writes. This exceeds the life of a failed proxy's promises."""
 WRITE_ATTEMPTS = 5
 """How often a write is attempted if it arrives too late for its promises each time."""
+EXCLUSIVE_S = 7.5
+"""How long promises certainly exclude competitors once requested. It is less than HELD_S in storage/promises.py."""
 TOO_LATE = frozenset({HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED})
 
 
@@ -63,11 +67,15 @@ def may_be_stored(write: ReplicatedWrite) -> bool:
 
 class WriteAttempt(NamedTuple):
     """The timestamp and order of one attempt to write. With may_only_create, each server checks that the name is
-    free."""
+    free.
+
+    promised_s: The monotonic time at which its promises were requested.
+    """
 
     stamp: Timestamp
     order: WriteOrder = WriteOrder.BY_DATE
     may_only_create: bool = False
+    promised_s: float = math.inf
 
     @property
     def headers(self) -> Headers:
@@ -77,6 +85,17 @@ class WriteAttempt(NamedTuple):
     @property
     def is_promised(self) -> bool:
         return self.order is WriteOrder.PROMISED
+
+    def may_have_lost(self, write: ReplicatedWrite) -> bool:
+        """Returns whether the write's success relies on a later write that may have had the same condition.
+
+        A replica with a later write counts towards the quorum, which is safe only while the promises hold.
+        """
+        if green.monotonic() < self.promised_s + EXCLUSIVE_S or not is_success(write.status):
+            return False
+        refusals = [reply for reply in write.counted_replies if reply.is_primary and not is_success(reply.status)]
+        same_count = sum(timestamp_in(reply.headers, CHANGED) == self.stamp for reply in refusals)
+        return write.quorum.success_count + same_count < write.quorum.quorum
 
 
 def write_under_promises(
@@ -96,6 +115,8 @@ def write_under_promises(
             return attempt
         written = write(attempt)
         is_possibly_stored = end_attempt(written)
+        if attempt.may_have_lost(written):
+            break
         if not attempt.is_promised or written.status not in TOO_LATE:
             return attempt.stamp, written
         if is_possibly_stored:
@@ -191,7 +212,7 @@ class ConditionalWrite:
             round_s = green.monotonic() - started_s
             if outcome is PromiseOutcome.GIVEN:
                 if self._rules_out_others(stamp):
-                    return WriteAttempt(stamp, WriteOrder.PROMISED)
+                    return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
                 self._promises.withdraw(stamp, self._promises.given)
                 gets_new_timestamp = fixed is None and self._request.method != "POST"
                 if not gets_new_timestamp and self._resolver.run() is None:

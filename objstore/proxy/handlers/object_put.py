@@ -185,7 +185,7 @@ class ObjectPuts:
     ) -> Response:
         status = upload.finish({**footers, **dict(attempt.headers)}, is_promised=attempt.is_promised)
         when_written()
-        if attempt.is_promised and status in TOO_LATE:
+        if attempt.is_promised and (status in TOO_LATE or attempt.may_have_lost(upload.write)):
             # The body is consumed, so only the client can retry.
             self._check_container(change, change.stamp)
             return failure(HTTPStatus.SERVICE_UNAVAILABLE if may_be_stored(upload.write) else HTTPStatus.CONFLICT)

@@ -135,7 +135,7 @@ class SpanningWrite:
             if outcome is PromiseOutcome.GIVEN and self._is_record_current():
                 # An in-doubt write could appear below a POST, or above a write with an earlier timestamp.
                 if not self._unsettled.is_set() or (stamp > self._unsettled and self._request.method != "POST"):
-                    return WriteAttempt(stamp, WriteOrder.PROMISED)
+                    return WriteAttempt(stamp, WriteOrder.PROMISED, promised_s=started_s)
                 self.release(is_written=False)
                 if fixed is not None or self._request.method == "POST":
                     if not self._resolve():

@@ -1,0 +1,38 @@
+"""A conditional write that only a minority stores succeeds only while its promises exclude its competitors."""
+
+import pytest
+
+from objstore.proxy.consistency import conditional_write
+from objstore.runtime import green
+from tests.support.storage_nodes import StorageNodes, eventually
+
+PATH = "/v1/AUTH_a/c/o"
+
+
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monkeypatch, method, has_expired):
+    with StorageNodes(tmp_path, 3, consistency="strong") as nodes:
+        first = nodes.proxy()
+        first.put("/v1/AUTH_a/c")
+        condition = {"If-Match": first.put(PATH, body=b"old").headers["etag"]}
+        if has_expired:
+            monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.0)
+            monkeypatch.setattr(conditional_write, "EXCLUSIVE_S", 0.0)
+        arrived, resume = [], green.Future()
+
+        def delay_on_majority(kind, node, environ):
+            if (kind, environ["REQUEST_METHOD"]) == ("object", method):
+                arrived.append(node)
+                if node != 0:
+                    resume.wait()
+            return False
+
+        nodes.refuses = delay_on_majority
+        writing = green.spawn(first.request, method, PATH, condition)
+        eventually(lambda: len(arrived) == 3, "the first write has reached all servers")
+        nodes.refuses = lambda kind, node, _: (kind, node) == ("object", 0)
+        second = nodes.proxy().request(method, PATH, condition if has_expired else {})
+        resume.set()
+        success = 201 if method == "PUT" else 204
+        assert (writing.join().status, second.status) == (503 if has_expired else success, success)
