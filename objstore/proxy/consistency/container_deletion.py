@@ -183,10 +183,11 @@ def _outcome(status: int, after: ContainerInfo) -> Response:
     """Returns the response to a DELETE that some replicas have applied.
 
     status: The combined status of the replicas.
-    after: The container's info afterwards: deleted, created again, or unknown.
+    after: The container's info afterwards: deleted, created again, or unknown. If no quorum has applied the DELETE, the
+    replicas that were read may also have missed it.
     """
     if status == HTTPStatus.NOT_FOUND:
         return failure(status)
-    if not is_success(status) and after.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+    if not is_success(status) and after.status != HTTPStatus.NOT_FOUND:
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
     return Response(HTTPStatus.NO_CONTENT, {"content-type": HTML})
