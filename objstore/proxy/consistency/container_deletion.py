@@ -74,6 +74,8 @@ class ContainerDeletions:
             write = self._writes.send(request, "DELETE", account, container, headers, date)
             is_done = is_done or is_success(write.status)
             is_begun = is_begun or any(is_success(reply.status) for reply in write.replies)
+            # A replica that has not responded may still apply a DELETE that the others have refused.
+            is_begun = is_begun or (write.status == HTTPStatus.CONFLICT and bool(write.replicas.unanswered))
             if not is_begun:
                 self._open(request, account, container)
                 return write_response(write)
