@@ -111,9 +111,21 @@ class ContainerHandlers:
         refused = self._account_refusal(environ, account, container)
         if refused is not None:
             return refused
+        if policy is not None and self._has_other_policy(environ, account, container, policy):
+            return failure(HTTPStatus.CONFLICT)
         default = self._services.cluster.policies.default
         headers.append(container_change.policy(None if policy is None else policy.index, default.index))
         return self._put(request, account, container, headers)
+
+    def _has_other_policy(self, environ: Environ, account: str, container: str, policy: Policy) -> bool:
+        """Returns whether a strong read shows that the replicas will refuse a PUT with this policy.
+
+        Such a PUT is not sent, because a replica or handoff that lacks the container would store its metadata.
+        """
+        if not self._services.settings.is_strong:
+            return False
+        info = self._infos.container_now(environ, account, container)
+        return info.exists and not (info.was_deleted or info.is_moving) and info.policy_index != policy.index
 
     def _put(self, request: Request, account: str, container: str, headers: Headers) -> Response:
         date = self._writes.date(request, account, container)
