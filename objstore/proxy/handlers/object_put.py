@@ -124,11 +124,11 @@ class ObjectPuts:
         if not upload.is_open:
             if _has_taken_id(change, upload.write):
                 return failure(HTTPStatus.SERVICE_UNAVAILABLE)
-            refused = _refusal(upload.write, change.stamp)
-            if refused.status == HTTPStatus.ACCEPTED and conditional is not None and is_conditional(change.request):
+            has_conflict = upload.write.reply_for(HTTPStatus.CONFLICT) is not None
+            if has_conflict and conditional is not None and is_conditional(change.request):
                 # It cannot count as stored and overwritten, because the later write may have had the same condition.
                 return conditional.evaluate() or failure(HTTPStatus.CONFLICT)
-            return refused
+            return _refusal(upload.write, change.stamp)
         try:
             return self._relayed(change, length, upload, conditional)
         finally:
