@@ -53,6 +53,7 @@ class DeleteHandler:
                 refusal.headers |= self._report(
                     request, path, address, timestamp, container_replicas(request, path), is_again=True
                 )
+            refusal.headers |= sync_headers | self._context.primaries(address)  # A 404 counts towards the quorum.
             return refusal
         if not isinstance(stored, Absent) and is_unchecked(request.header, stored.headers):
             return plain(HTTPStatus.FORBIDDEN, UNCHECKED)

@@ -4,9 +4,14 @@ import pytest
 
 from objstore.proxy.consistency import conditional_write
 from objstore.runtime import green
+from objstore.storage.promises import HELD_S
 from tests.support.storage_nodes import StorageNodes, eventually
 
 PATH = "/v1/AUTH_a/c/o"
+
+
+def test_the_proxy_relies_on_a_promise_for_less_time_than_a_server_keeps_it():
+    assert conditional_write.EXCLUSIVE_S < HELD_S
 
 
 @pytest.mark.parametrize("method", ["PUT", "DELETE"])

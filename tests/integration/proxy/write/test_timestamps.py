@@ -299,6 +299,16 @@ def test_the_last_attempt_of_an_upload_counts_as_overwritten_by_an_acknowledged_
     assert strong.slow.put(PATH, body=bytes(100_000)).status == 202
 
 
+def test_the_tombstone_of_a_stale_replica_does_not_count_for_a_delete(strong):
+    nodes, (lagging, stale, current) = strong.nodes, strong.primaries
+    strong.proxy.delete(PATH)
+    with Away(nodes, lagging), Away(nodes, stale):
+        strong.proxy.put(PATH, body=b"acknowledged")
+    mark_stale(Fs(), nodes.device_root(stale) / f"sd{stale}")
+    strong.hold(lambda _: False, lambda node, _: node == current)
+    assert strong.slow.delete(PATH).status == 503
+
+
 @pytest.fixture
 def below_a_post(strong):
     """The slow proxy's next write is stored by the first primary alone: the others have a later POST."""
