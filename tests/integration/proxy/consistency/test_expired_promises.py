@@ -3,6 +3,7 @@
 import pytest
 
 from objstore.proxy.consistency import conditional_write
+from objstore.proxy.write.upload import StreamedUpload
 from objstore.runtime import green
 from objstore.storage.promises import HELD_S
 from tests.support.storage_nodes import StorageNodes, eventually
@@ -41,3 +42,22 @@ def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monke
         resume.set()
         success = 201 if method == "PUT" else 204
         assert (writing.join().status, second.status) == (503 if has_expired else success, success)
+
+
+def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_competitor(tmp_path, monkeypatch):
+    with StorageNodes(tmp_path, 3, consistency="strong") as nodes:
+        first = nodes.proxy()
+        first.put("/v1/AUTH_a/c")
+        condition = {"If-Match": first.put(PATH, body=b"old").headers["etag"]}
+        monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.0)
+        monkeypatch.setattr(conditional_write, "EXCLUSIVE_S", 0.0)
+        finish, statuses = StreamedUpload.finish, []
+
+        def finish_after_competitor(*arguments, **options):
+            nodes.refuses = lambda kind, node, _: (kind, node) == ("object", 0)
+            statuses.append(nodes.proxy().put(PATH, condition, body=b"competitor").status)
+            return finish(*arguments, **options)
+
+        monkeypatch.setattr(StreamedUpload, "finish", finish_after_competitor)
+        statuses.append(first.put(PATH, condition, body=bytes(100_000)).status)
+        assert statuses == [201, 503]

@@ -29,3 +29,17 @@ def test_a_delete_below_a_post_is_refused_only_if_no_replica_has_it(tmp_path, mo
         status = proxy.delete(PATH).status
         nodes.refuses = lambda kind, node, _: kind == "object" and node >= replicas - lagging
         assert (status, nodes.proxy().get(PATH).status) == expected
+
+
+@pytest.mark.parametrize(("lagging", "expected"), [(0, 409), (1, 503)])
+def test_a_post_below_another_is_refused_only_if_no_replica_has_it(tmp_path, monkeypatch, lagging, expected):
+    with StorageNodes(tmp_path, 3, consistency="strong") as nodes:
+        proxy = nodes.proxy()
+        proxy.put("/v1/AUTH_a/c")
+        proxy.put(PATH, body=b"old")
+        began = proxy.app._services.clock.now()
+        with Away(nodes, 0) if lagging else ExitStack():
+            assert proxy.post(PATH).status == 202
+        monkeypatch.setattr(object_change, "ATTEMPTS", 1)
+        monkeypatch.setattr(object_write, "timestamp_of", lambda *_: began)
+        assert proxy.post(PATH, {"Content-Type": "text/late"}).status == expected
