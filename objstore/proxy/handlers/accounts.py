@@ -130,6 +130,11 @@ class AccountHandlers:
         self._infos.await_leases(written)
         response = write_response(written, (account_info.STATUS,))
         if response.status == HTTPStatus.NOT_FOUND:
+            # A replica that has the account from a failed PUT will pass it on, with the metadata of this POST.
+            may_appear = request.method == "POST" and account_info.STATUS not in response.headers
+            is_in_doubt = written.quorum.is_strong and (written.stored or written.replicas.unanswered)
+            if may_appear and is_in_doubt and not self._autocreates:
+                return failure(HTTPStatus.SERVICE_UNAVAILABLE)
             # As in Swift's recorded response (acct-put-reseller), this is the only error without a body.
             response.body = b""
         return response
