@@ -74,6 +74,8 @@ NO_BODY = ("Content-Length", "0")
 _CLEANS = title(CLEANS_QUEUE)
 _QUEUE_CLEANERS = 2
 """The number of requests that remove an old entry from the expiry queue."""
+_ETAG_OF_NO_BODY = "0" * 32
+"""An ETag that matches no body, so that no server stores a PUT that is repeated only for a row."""
 _SET_HERE = frozenset({
     "X-Delete-At", "Etag", title(POLICY_INDEX),
     "If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range",
@@ -297,11 +299,34 @@ class ObjectChanges:
                 return True
         elif not is_in_doubt(services, write.replicas.requests, write.replies, rows, is_shard=shard is not None):
             return True
+        return self._resend_row(change, stamp, write, etag, rows, routing)
+
+    def is_successor_listed(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite) -> bool:
+        """Returns whether every later listing includes the write that has overwritten a refused PUT.
+
+        That write may not be acknowledged yet. A server that has it sends its row in response to an older write.
+        """
+        if not self._services.settings.is_strong:
+            return True
+        shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
+        # Both writes may have one timestamp, and a commit with it could then mix their fragments.
+        older = Timestamp(max(0, stamp.ticks - 1))
+        return self._resend_row(change, older, write, _ETAG_OF_NO_BODY, *self._row_place(change, shard))
+
+    def _resend_row(
+        self,
+        change: ObjectChange,
+        stamp: Timestamp,
+        write: ReplicatedWrite,
+        etag: str,
+        rows: RingLocation,
+        routing: Headers,
+    ) -> bool:
         headers = [*self.headers(change, WriteAttempt(stamp)), *routing, (_CLEANS, "f")]
         method, replicated, stored = change.request.method, change.is_replicated, write.stored.values()
         if write.fragment_quorum:
             method, etag = COMMIT, ""
-        return resend_row(services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
+        return resend_row(self._services, change.place, rows, stored, method, headers, etag, use_replication=replicated)
 
     def writer(self, change: ObjectChange) -> ObjectWriter:
         return writer_of(self._services, change.place, change.is_replicated)

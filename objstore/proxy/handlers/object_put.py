@@ -128,7 +128,7 @@ class ObjectPuts:
             if has_conflict and conditional is not None and is_conditional(change.request):
                 # It cannot count as stored and overwritten, because the later write may have had the same condition.
                 return conditional.evaluate() or failure(HTTPStatus.CONFLICT)
-            return _refusal(upload.write, change.stamp)
+            return self._refusal(change, upload.write)
         try:
             return self._relayed(change, length, upload, conditional)
         finally:
@@ -220,9 +220,10 @@ class ObjectPuts:
         status = write.status
         # A failed conditional PUT cannot count as overwritten, because the later write may have had the same condition.
         is_in_doubt = status == HTTPStatus.SERVICE_UNAVAILABLE and is_conditional(change.request)
-        status = (
-            HTTPStatus.SERVICE_UNAVAILABLE if is_in_doubt or _has_taken_id(change, write) else write.settled(status)
-        )
+        if is_in_doubt or _has_taken_id(change, write):
+            status = HTTPStatus.SERVICE_UNAVAILABLE
+        else:
+            status = self._settled(change, stamp, write, status)
         if is_success(status):
             status = HTTPStatus.CREATED  # The commit of a fragment gets 202 if a later write has replaced it.
             is_listed = self._changes.is_visible(change, stamp, write, etag)
@@ -232,6 +233,22 @@ class ObjectPuts:
         elif write.stored or write.replicas.unanswered:
             self._check_container(change, stamp)
         return _put_response(status, etag, stamp)
+
+    def _refusal(self, change: ObjectChange, write: ReplicatedWrite) -> Response:
+        """Returns the response when no body was sent. One replica's failed precondition or conflict decides for all."""
+        statuses = {reply.status for reply in write.replies}
+        if HTTPStatus.PRECONDITION_FAILED in statuses:
+            return page(HTTPStatus.PRECONDITION_FAILED)
+        if HTTPStatus.CONFLICT in statuses:
+            return _put_response(self._settled(change, change.stamp, write, HTTPStatus.CONFLICT), "", change.stamp)
+        return failure(write.status)
+
+    def _settled(self, change: ObjectChange, stamp: Timestamp, write: ReplicatedWrite, status: int) -> int:
+        """Works like ReplicatedWrite.settled(), but a 409 also requires that listings include the later write."""
+        status = write.settled(status)
+        if status == HTTPStatus.CONFLICT and not self._changes.is_successor_listed(change, stamp, write):
+            return HTTPStatus.SERVICE_UNAVAILABLE
+        return status
 
     def _check_container(self, change: ObjectChange, stamp: Timestamp) -> int | None:
         """Checks the container as ContainerDeletions.doubt does, and rolls the PUT back if the container is gone.
@@ -290,13 +307,3 @@ def _put_response(status: int, etag: str, stamp: Timestamp) -> Response:
         # The client's body was correct, so it was corrupted between the proxy and the servers.
         return failure(HTTPStatus.SERVICE_UNAVAILABLE)
     return failure(status)
-
-
-def _refusal(write: ReplicatedWrite, stamp: Timestamp) -> Response:
-    """Returns the response when no body was sent. One replica's failed precondition or newer object decides for all."""
-    statuses = {reply.status for reply in write.replies}
-    if HTTPStatus.PRECONDITION_FAILED in statuses:
-        return page(HTTPStatus.PRECONDITION_FAILED)
-    if HTTPStatus.CONFLICT in statuses:
-        return _put_response(write.settled(HTTPStatus.CONFLICT), "", stamp)
-    return failure(write.status)
