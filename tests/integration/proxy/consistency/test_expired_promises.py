@@ -1,14 +1,18 @@
 """A conditional write that only a minority stores succeeds only while its promises exclude its competitors."""
 
+from contextlib import closing
+
 import pytest
 
 from objstore.proxy.consistency import conditional_write
 from objstore.proxy.write.upload import StreamedUpload
 from objstore.runtime import green
 from objstore.storage.promises import HELD_S
+from tests.support.moves import MoveWorld
 from tests.support.storage_nodes import StorageNodes, eventually
 
 PATH = "/v1/AUTH_a/c/o"
+POLICY = "HTTP_X_BACKEND_STORAGE_POLICY_INDEX"
 
 
 def test_the_proxy_relies_on_a_promise_for_less_time_than_a_server_keeps_it():
@@ -44,17 +48,21 @@ def test_a_later_write_stands_in_for_a_promised_one_only_in_time(tmp_path, monke
         assert (writing.join().status, second.status) == (503 if has_expired else success, success)
 
 
-def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_competitor(tmp_path, monkeypatch):
-    with StorageNodes(tmp_path, 3, consistency="strong") as nodes:
-        first = nodes.proxy()
-        first.put("/v1/AUTH_a/c")
+@pytest.mark.parametrize("is_moving", [False, True])
+def test_an_upload_whose_promises_have_expired_does_not_succeed_beside_its_competitor(tmp_path, monkeypatch, is_moving):
+    with StorageNodes(tmp_path, 3, consistency="strong") as nodes, closing(MoveWorld(nodes)) as world:
+        first = world.proxy
+        first.put("/v1/AUTH_a/c", {"X-Storage-Policy": "silver" if is_moving else "gold"})
+        if is_moving:
+            world.start("c", "gold")
+            world.advance("c")
         condition = {"If-Match": first.put(PATH, body=b"old").headers["etag"]}
         monkeypatch.setattr("objstore.storage.promises.HELD_S", 0.0)
         monkeypatch.setattr(conditional_write, "EXCLUSIVE_S", 0.0)
         finish, statuses = StreamedUpload.finish, []
 
         def finish_after_competitor(*arguments, **options):
-            nodes.refuses = lambda kind, node, _: (kind, node) == ("object", 0)
+            nodes.refuses = lambda kind, node, environ: (kind, node, environ.get(POLICY)) == ("object", 0, "0")
             statuses.append(nodes.proxy().put(PATH, condition, body=b"competitor").status)
             return finish(*arguments, **options)
 
