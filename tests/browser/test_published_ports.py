@@ -93,11 +93,11 @@ def test_the_owners_s3_key_shows_buckets_and_cluster_over_self_signed_https(pers
 @pytest.mark.parametrize("content_type", ["image/svg+xml", "application/xml", "text/html", "image/png;,text/html"])
 def test_a_stored_document_runs_no_script_on_the_consoles_origin(owner, ask, cluster, content_type):
     body = b'<svg xmlns="http://www.w3.org/2000/svg"><script>sessionStorage.setItem("ran", "yes")</script></svg>'
-    ask("PUT", "/site", headers={"X-Container-Read": ".r:*"})
-    ask("PUT", "/site/page", body, headers={"Content-Type": content_type})
+    ask("PUT", "/published", headers={"X-Container-Read": ".r:*"})
+    ask("PUT", "/published/page", body, headers={"Content-Type": content_type})
     url = json.loads(owner.runs("return sessionStorage.getItem('objstore.session')"))["storageUrl"]
     assert url.startswith(f"{cluster.console_url}/v1/")
-    owner.opens(f"{url}/site/page")
+    owner.opens(f"{url}/published/page")
     owner.opens(cluster.console_url)
     owner.sees("Log out")
     assert owner.runs("return sessionStorage.getItem('ran')") is None

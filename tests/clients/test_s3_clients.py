@@ -71,15 +71,15 @@ def object_count(cluster, bucket):
 @pytest.mark.long
 def test_aws_copies_moves_and_signs(cluster, tmp_path):
     aws = s3.Aws(cluster, tmp_path)
-    aws.make_bucket("by-aws")
+    aws.make_bucket("moved-by-aws")
     (tmp_path / "file").write_bytes(b"moved")
-    aws.command.output(["s3", "mv", "--no-progress", str(tmp_path / "file"), "s3://by-aws/a b"])
-    aws.command.output(["s3", "cp", "--no-progress", "s3://by-aws/a b", "s3://by-aws/copy"])
-    aws.command.output(["s3", "mv", "--no-progress", "s3://by-aws/copy", "s3://by-aws/moved"])
-    link = urlsplit(aws.command.output(["s3", "presign", "s3://by-aws/moved"]).strip())
+    aws.command.output(["s3", "mv", "--no-progress", str(tmp_path / "file"), "s3://moved-by-aws/a b"])
+    aws.command.output(["s3", "cp", "--no-progress", "s3://moved-by-aws/a b", "s3://moved-by-aws/copy"])
+    aws.command.output(["s3", "mv", "--no-progress", "s3://moved-by-aws/copy", "s3://moved-by-aws/moved"])
+    link = urlsplit(aws.command.output(["s3", "presign", "s3://moved-by-aws/moved"]).strip())
     assert cluster.raw_request("GET", f"{link.path}?{link.query}")[2] == b"moved"
-    assert sorted(aws.names("by-aws")) == ["a b", "moved"] and not (tmp_path / "file").exists()
-    aws.remove("by-aws")
+    assert sorted(aws.names("moved-by-aws")) == ["a b", "moved"] and not (tmp_path / "file").exists()
+    aws.remove("moved-by-aws")
 
 
 @pytest.mark.long
