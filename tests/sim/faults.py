@@ -11,7 +11,8 @@ from collections.abc import Callable
 
 import eventlet
 
-from tests.sim.history import Fate, Write
+from objstore.storage.resolve import data_name
+from tests.sim.history import Fate, History, Write
 from tests.sim.host import HOST
 from tests.sim.network import Weather
 from tests.sim.nodes import DAEMONS, Node
@@ -27,10 +28,12 @@ class Faults:
     """Injects the faults.
 
     write: Makes a client write an object immediately.
+    history: The clients' writes. Those that are not acknowledged may have only one replica, and are not corrupted.
     """
 
-    def __init__(self, world: World, write: Callable[[], Write]) -> None:
+    def __init__(self, world: World, write: Callable[[], Write], history: History | None = None) -> None:
         self._world = world
+        self._history = history or History()
         self._write = write
         self._chance = HOST.random
         self.victim = self._chance.choice(world.nodes)
@@ -251,7 +254,8 @@ class Faults:
 
     def flip(self) -> str | None:
         """Silently corrupts the body of one object on the victim, and returns the object's hash."""
-        found = self.victim.store.corrupt(self.victim.root / self.victim_disk, self._chance)
+        spared = {data_name(write.timestamp) for write in self._history.writes if write.fate is not Fate.ACKNOWLEDGED}
+        found = self.victim.store.corrupt(self.victim.root / self.victim_disk, self._chance, spared)
         if found is None:
             return None
         hash_hex, name = found

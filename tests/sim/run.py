@@ -157,7 +157,7 @@ def _play(world: World, outcome: Outcome, mix: str, client_count: int, requests:
         world.start()
     clients = Clients(world, history)
     clients.prepare()
-    faults = Faults(world, clients.put)
+    faults = Faults(world, clients.put, history)
     reaped, minds = Reaped(world, clients), Minds(world, clients)
     if mix == "deep":
         losses = Losses(world, clients, faults)

@@ -10,7 +10,7 @@ import os
 import random
 import shutil
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Container, Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -57,12 +57,17 @@ class FileStore:
             for directory in (path.parent, path.parents[2]):
                 SimFs.shadow.directory_synced(str(directory))
 
-    def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
-        """Silently corrupts one body of policy 0, if there is any, and returns its hash and the name of its data."""
+    def corrupt(self, drive: Path, chance: random.Random, spared: Container[str] = ()) -> tuple[str, str] | None:
+        """Silently corrupts one body of policy 0, if there is any, and returns its hash and the name of its data.
+
+        spared: The names of data that must stay intact. If the choice falls on one, nothing is corrupted.
+        """
         files = sorted((drive / "objects").glob(f"*/*/*/*{DATA}"))
         if not files:
             return None
         path = chance.choice(files)
+        if path.name in spared:
+            return None
         content = Content.of(str(path))
         content.data = _corrupted(content.data)
         with open(path, "r+b") as file:
@@ -140,13 +145,15 @@ class PackedStore(FileStore):
                 if (kept := [name for name in names_of(row) if not _is_data_of(name, timestamp)]) != [*names_of(row)]:
                     transaction.keep(key, kept)
 
-    def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
+    def corrupt(self, drive: Path, chance: random.Random, spared: Container[str] = ()) -> tuple[str, str] | None:
         view = _log_of(drive, 0).view()
         rows = {} if view is None else view.partition_rows(0, 0)
         found = [(key, entry) for key in sorted(rows) for entry in entries_of(rows[key]).values() if entry.body_size]
         if view is None or not found:
-            return super().corrupt(drive, chance)
+            return super().corrupt(drive, chance, spared)
         key, entry = chance.choice(found)
+        if entry.name in spared:
+            return None
         offset = (entry.position & OFFSET_MASK) + entry.size - 1 - chance.randrange(entry.body_size)
         with open(f"{view.directory}/{view.volumes[entry.position >> OFFSET_BITS].name}", "r+b") as file:
             os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 0x40]), offset)
@@ -189,11 +196,13 @@ class MemoryStore:
                 del contents.objects[replica.hash_hex].files[name]
                 contents.touch()
 
-    def corrupt(self, drive: Path, chance: random.Random) -> tuple[str, str] | None:
+    def corrupt(self, drive: Path, chance: random.Random, spared: Container[str] = ()) -> tuple[str, str] | None:
         found = [(each, name) for each in self.replicas(drive, 0) for name in each.names if name.endswith(DATA)]
         if not found:
             return None
         replica, name = chance.choice(found)
+        if name in spared:
+            return None
         file = memory_drive(str(drive)).contents(0, replica.partition).objects[replica.hash_hex].files[name]
         file.content = _corrupted(file.content)
         return replica.hash_hex, name
