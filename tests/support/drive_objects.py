@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from objstore.runtime.disk.fs import Fs
-from objstore.storage.address import ObjectAddress
+from objstore.storage.address import ObjectAddress, is_hash
 from objstore.storage.engine import Absent, StoredObject
 from objstore.storage.files.layout import DeviceLayout
 from objstore.storage.packed.local_reader import ReadOnlyLog
@@ -89,7 +89,7 @@ def hash_directories(top: str) -> Iterator[tuple[str, str, str]]:
         if partition.isdigit():
             for suffix in listed(f"{top}/{partition}"):
                 if len(suffix) == 3:
-                    for hash_hex in listed(f"{top}/{partition}/{suffix}"):
+                    for hash_hex in filter(is_hash, listed(f"{top}/{partition}/{suffix}")):
                         yield partition, hash_hex, f"{top}/{partition}/{suffix}/{hash_hex}"
 
 
