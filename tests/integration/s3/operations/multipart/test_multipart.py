@@ -163,7 +163,7 @@ def test_a_part_that_was_replaced_is_not_used_by_its_old_etag(s3, bucket, upload
 
 @pytest.mark.long
 def test_one_replaced_part_of_10000_has_a_few_asked_for(s3, bucket, upload):
-    """No more than the marks of all hundreds, and the parts of one."""
+    """Completion reads the marker of each hundred and the parts of one. It also checks each nested manifest's name."""
     old, new = md5(b"old!"), md5(b"new!")
     named = {number: (part_name(upload.id, number), old) for number in range(1, 10_001)}
     rows = [{"name": name, "hash": etag, "bytes": 4, "last_modified": _LISTED_AT} for name, etag in named.values()]
@@ -178,7 +178,7 @@ def test_one_replaced_part_of_10000_has_a_few_asked_for(s3, bucket, upload):
     s3.swift.seen.clear()
     etags = {number: etag for number, (_, etag) in named.items()}
     assert upload.complete(etags | {5000: new}).status == 200
-    assert len(s3.swift.methods("HEAD")) < 250
+    assert len(s3.swift.methods("HEAD")) < 300
 
 
 def test_a_part_that_comes_again_as_it_was_has_nothing_asked_for(s3, bucket, upload):
