@@ -182,7 +182,9 @@ def test_a_killed_import_resumes_without_duplicates(old, new, run, bucket):
             process.kill()
     assert set(run(bucket, "--final")) <= {"copied", "unchanged"}
     assert history(new, bucket) == history(old, bucket)
-    assert new.get(f"/{bucket}?uploads").texts("Upload") == []
+    # An upload stays only if the import was killed before it learned the id, and therefore before it sent a part.
+    for upload_id in new.get(f"/{bucket}?uploads").texts("Upload/UploadId"):
+        assert ok(new.get(f"/{bucket}/big?uploadId={upload_id}")).texts("Part") == []
 
 
 def test_following_a_busy_source_ends_with_an_exact_copy(old, new, run, bucket, tmp_path):
