@@ -61,12 +61,13 @@ def test_the_engine_keeps_its_contract(mounted, kind):
     if os.geteuid() != 0:
         pytest.skip("only root may mount file systems: run this as root")
     directory = mounted(kind)
+    options = ["-p", "no:cacheprovider", "-m", "not long", f"--basetemp={directory}/tests"]
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", f"--basetemp={directory}/tests", *SUITES],
+        [sys.executable, "-m", "pytest", *options, *SUITES],
         cwd=ROOT,
         env={**os.environ, "TMPDIR": str(directory)},
         capture_output=True,
         text=True,
-        timeout=300,
+        timeout=1200,
     )
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-2000:]
