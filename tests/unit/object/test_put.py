@@ -13,6 +13,7 @@ from objstore.runtime.disk.devices import Devices
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.outbox import pending
 from tests.support.clock import SimClock
+from tests.support.descriptors import open_descriptors
 from tests.support.object_server import SECRETS, FakeBody, ObjectNode
 from tests.support.recording_fs import RecordingFs
 
@@ -197,12 +198,12 @@ class TestInBlocks:
         assert stored(node).body == body
 
     def test_a_sender_that_goes_away_leaves_nothing_open(self, node):
-        before = len(os.listdir("/proc/self/fd"))
+        before = open_descriptors()
         lines = {"x-timestamp": "1", "content-type": "a/b", "content-length": "60000"}
         for _ in range(3):
             assert node.call("PUT", PATH, lines, FakeBody([b"x" * 50_000], piece=3000, cut=True)).status == 499
         assert stored(node).status == 404
-        assert len(os.listdir("/proc/self/fd")) == before
+        assert open_descriptors() <= before
 
     def test_a_disk_that_fills_up_in_the_middle(self, tmp_path):
         engine = DiskEngine(

@@ -9,6 +9,7 @@ import pytest
 from objstore.runtime import green
 from objstore.storage.files.engine import DiskEngine
 from objstore.storage.files.reader import FileBody
+from tests.support.descriptors import open_descriptors
 from tests.support.object_server import ObjectNode
 
 PATH = "/sdb1/5/AUTH_a/c/o"
@@ -222,7 +223,7 @@ def test_descriptors_are_closed_whatever_happens(node):
     """Ceph CVE-2019-3821: descriptors that leak at every broken answer."""
     node.put(PATH, LARGE)
     node.put("/sdb1/5/AUTH_a/c/small", b"x")
-    before = len(os.listdir("/proc/self/fd"))
+    before = open_descriptors()
     for _ in range(3):
         for headers in ({}, {"range": "bytes=0-1"}, {"range": "bytes=0-1,4-5"}, {"if-match": "x"}):
             node.call("GET", PATH, headers)
@@ -231,7 +232,7 @@ def test_descriptors_are_closed_whatever_happens(node):
         node.call("POST", PATH, {"x-timestamp": "1"})
         node.call("DELETE", PATH, {"x-timestamp": "1"})
         node.put(PATH, b"x", "1")
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert open_descriptors() <= before
 
 
 def test_replicate(node):

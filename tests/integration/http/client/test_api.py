@@ -19,6 +19,7 @@ from objstore.http.client.api import (
 from objstore.http.server.sink import ClientSink
 from objstore.http.transport.stream import PlainStream
 from objstore.runtime import green
+from tests.support.descriptors import open_descriptors
 from tests.support.http import running_server, stand_for, unanswering_address, wait_until
 from tests.support.http_script import scripted_server
 
@@ -522,5 +523,5 @@ def test_a_transfer_to_a_client_that_is_gone_leaks_no_pipe(pool, pair):
                 connection.transfer(ClientSink(pair[0], 5), 3_000_000, 5)
             connection.close()
             wait_until(lambda: server.server.connection_count == 0)
-            before = before or len(os.listdir("/proc/self/fd"))
-        assert len(os.listdir("/proc/self/fd")) == before
+            before = before or open_descriptors()
+        assert open_descriptors() <= before
