@@ -2,13 +2,20 @@
 
 import os
 import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import PATIENCE_S, TODAY, Cluster, until
-from tests.support.drive_objects import DriveObjects
 
 pytestmark = pytest.mark.long
+
+COUNT_OBJECTS = """
+import sys
+from tests.support.drive_objects import DriveObjects
+print(len(DriveObjects(sys.argv[1]).bodies()))
+"""
 
 
 @pytest.fixture
@@ -27,7 +34,9 @@ def test_an_unmounted_drive_gets_no_writes_and_catches_up_when_it_returns(tmp_pa
         return subprocess.run(words, capture_output=True, text=True, check=check, timeout=PATIENCE_S).stdout
 
     def objects_on(drive):
-        return len(DriveObjects(f"/proc/{within[2]}/root{drive}").bodies())
+        data = drive / "objstore-data"
+        # SQLite resolves /proc/PID/root as an ordinary link, so a packed drive can be read only inside the namespace.
+        return int(run("env", "-C", Path(__file__).parents[2], sys.executable, "-c", COUNT_OBJECTS, data))
 
     def put(name):
         assert cluster.request("PUT", f"/box/{name}", name.encode())[0] == 201
