@@ -161,7 +161,7 @@ def test_the_mode_and_the_key_change_under_load_without_an_error(tmp_path, has_o
         pytest.skip(f"commit {PREVIOUS} is not in this clone")
     options = {"program": [releases.installed(PREVIOUS, tmp_path / "previous")]} if has_old_node else {}
     with Machines(tmp_path) as machines:
-        first = machines.add(is_started=False)
+        first = machines.add(is_started=False, engine="files" if has_old_node else "packed")
         first.add_user(Load.USER, "load", ".admin")
         change(first, "open")
         first.start()
