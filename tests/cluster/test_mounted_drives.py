@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from objstore.cluster.setup.init import LINKED_DATA
 from tests.support.cluster import PATIENCE_S, TODAY, Cluster, until
 
 pytestmark = pytest.mark.long
@@ -34,7 +35,7 @@ def test_an_unmounted_drive_gets_no_writes_and_catches_up_when_it_returns(tmp_pa
         return subprocess.run(words, capture_output=True, text=True, check=check, timeout=PATIENCE_S).stdout
 
     def objects_on(drive):
-        data = drive / "objstore-data"
+        data = drive / LINKED_DATA
         # SQLite resolves /proc/PID/root as an ordinary link, so a packed drive can be read only inside the namespace.
         return int(run("env", "-C", Path(__file__).parents[2], sys.executable, "-c", COUNT_OBJECTS, data))
 
