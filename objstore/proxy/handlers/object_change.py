@@ -74,7 +74,7 @@ NO_BODY = ("Content-Length", "0")
 _CLEANS = title(CLEANS_QUEUE)
 _QUEUE_CLEANERS = 2
 """The number of requests that remove an old entry from the expiry queue."""
-_ETAG_OF_NO_BODY = "0" * 32
+_MISMATCHING_ETAG = "0" * 32
 """An ETag that matches no body, so that no server stores a PUT that is repeated only for a row."""
 _SET_HERE = frozenset({
     "X-Delete-At", "Etag", title(POLICY_INDEX),
@@ -311,7 +311,7 @@ class ObjectChanges:
         shard = shard_of(write.replicas.requests) if change.container.is_sharded else None
         # Both writes may have one timestamp, and a commit with it could then mix their fragments.
         older = Timestamp(max(0, stamp.ticks - 1))
-        return self._resend_row(change, older, write, _ETAG_OF_NO_BODY, *self._row_place(change, shard))
+        return self._resend_row(change, older, write, _MISMATCHING_ETAG, *self._row_place(change, shard))
 
     def _resend_row(
         self,
