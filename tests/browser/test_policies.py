@@ -37,3 +37,13 @@ def test_the_status_page_follows_the_failures(operator, cluster):
     with cluster.killed("n2"):
         operator.reloads()
         until(lambda: cells() == ["1 drive or 1 node", "1 drive or 1 node", "none"], "one failure fewer")
+
+
+def test_the_status_page_warns_of_figures_that_may_be_too_high(operator, cluster):
+    unreadable = cluster.directory.etc / "object-9.ring.gz"
+    unreadable.mkdir()
+    try:
+        operator.reloads()
+        operator.sees("These figures may be too high")
+    finally:
+        unreadable.rmdir()

@@ -26,8 +26,12 @@ def command(cluster, name, action, *words):
 
 def tolerance(cluster, *words):
     """Returns the further drives that status reports for the data, the reads and the writes of the policy cold."""
-    status = json.loads(objstore("status", cluster.directory.root, "--json", *words)[1])
-    return next((tuple(each["drive_failures"].values()) for each in status["policies"] if each["name"] == "cold"), None)
+
+    def exact_rows():
+        status = json.loads(objstore("status", cluster.directory.root, "--json", *words)[1])
+        return [each for each in status["policies"] if each["name"] == "cold" and not each["is_upper_bound"]]
+
+    return tuple(until(exact_rows, "status has checked every replica", 300, 1)[0]["drive_failures"].values())
 
 
 def scraped(cluster):

@@ -27,7 +27,7 @@ from objstore.cluster.state.members import read as read_members
 from objstore.cluster.status.collect import available_replica_counts
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
-from objstore.cluster.status.policies import configured_policies, fragment_problems, policy_status
+from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.cluster.status.remote_nodes import lost_places
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.config.errors import ConfigError
@@ -106,6 +106,8 @@ def merge_reports(
     ]
     nodes = [node.plain() for report in (here, *others.good.values()) for node in report.objects("nodes", NODES_MAX)]
     reasons = [finding.reason for finding in found]
+    lost = _unavailable(directory, reports, others.problems)
+    is_upper_bound = hides_stale_replicas(reasons, {node["name"] for node in nodes})
     return {
         "verdict": overall_health(reasons).value,
         "causes": cause_indexes(reasons),
@@ -113,7 +115,7 @@ def merge_reports(
         "reasons": [_to_json(finding) for finding in found],
         "consistency": consistency(directory, reasons),
         "totals": _totals(nodes, len(unresponsive)),
-        **policy_status(directory, _unavailable(directory, reports, others.problems), stale, repair),
+        **policy_status(directory, lost, stale, repair, is_upper_bound=is_upper_bound),
         "nodes": sorted([*nodes, *unresponsive], key=lambda node: (len(node["name"]), node["name"])),
     }
 

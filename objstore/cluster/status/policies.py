@@ -6,7 +6,7 @@ what a fully written object has left. The reconstructors report objects that lac
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -52,11 +52,14 @@ def policy_status(
     lost: Collection[tuple[Address, str]] | None,
     stale: Collection[StaleReplicas],
     report: ReconstructionReport,
+    *,
+    is_upper_bound: bool = False,
 ) -> dict[str, Any]:
     """Returns the fields `policies` and `reconstruction` of a status report. It raises nothing.
 
     lost: The drives that are unavailable, as in ClusterSnapshot.lost. If the state of other machines is unknown,
     this is None and no policy is listed.
+    is_upper_bound: Whether there may be stale replicas that `stale` lacks.
     """
     policies, rows = configured_policies(directory), []
     if policies is not None and lost is not None:
@@ -66,7 +69,19 @@ def policy_status(
             rows = policy_rows(policies, rings, lost, strong_rings(directory), report, stale)
         except RingFileError:
             pass  # The comparison of the rings reports it.
-    return {"policies": rows, "reconstruction": {"done": report.done, "total": report.total}}
+    return {
+        "policies": [{**row, "is_upper_bound": is_upper_bound} for row in rows],
+        "reconstruction": {"done": report.done, "total": report.total},
+    }
+
+
+def hides_stale_replicas(problems: Iterable[HealthProblem], counted_nodes: Container[str]) -> bool:
+    """Returns whether replicas that count as in sync may be stale.
+
+    A drive that missed the deadline reports no stale replicas, and a node with older rings does not know of its new
+    ones. `counted_nodes` are the nodes whose drives do not already count as failed.
+    """
+    return any(each.what == "ring" or (each.what == "unknown" and each.node in counted_nodes) for each in problems)
 
 
 def policy_rows(
@@ -155,6 +170,8 @@ def policy_lines(report: Mapping[str, Any]) -> Iterator[str]:
             writes = "some reads and writes are failing" if drives["reads"] < 0 else "some writes are failing"
         yield f"Policy:   {row['name']} ({scheme}): {data if drives['data'] >= 0 else 'some data is unavailable'}"
         yield f"          {writes}"
+        if row.get("is_upper_bound"):
+            yield "          These figures may be too high, because status could not check every replica."
     progress = report.get("reconstruction")
     if progress and progress["done"] < progress["total"]:
         done, total = progress["done"], progress["total"]

@@ -25,7 +25,7 @@ from objstore.cluster.local.servers import recon_directories
 from objstore.cluster.status.collect import gather
 from objstore.cluster.status.consistency import consistency
 from objstore.cluster.status.engines import engine_rows
-from objstore.cluster.status.policies import configured_policies, fragment_problems, policy_status
+from objstore.cluster.status.policies import configured_policies, fragment_problems, hides_stale_replicas, policy_status
 from objstore.daemon import recon
 from objstore.daemon.event_backlogs import EventBacklog, event_backlogs
 from objstore.daemon.move_reports import MoveReport, move_reports
@@ -156,10 +156,13 @@ def status_json(directory: ClusterDirectory, supervisor: control.Message) -> dic
     engines = engine_rows(directory, supervisor)
     facts = status.facts
     lost = None if facts.others.lost is None else facts.lost | facts.others.lost
+    counted_nodes = {*(process.node for process in facts.processes), *facts.others.digests}
+    # Other machines report only how many of their partitions are stale, and not which.
+    is_upper_bound = any(facts.stale_partitions.values()) or hides_stale_replicas(status.reasons, counted_nodes)
     return {
         **status.to_json(),
         "engines": engines,
-        **policy_status(directory, lost, facts.stale, facts.reconstruction),
+        **policy_status(directory, lost, facts.stale, facts.reconstruction, is_upper_bound=is_upper_bound),
         "consistency": consistency(directory, status.reasons),
     }
 

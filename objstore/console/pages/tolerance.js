@@ -6,7 +6,8 @@ import { countText, numberText } from "./text.js";
 /**
  * @typedef {{data: number, reads: number, writes: number}} Failures A negative number means that too many have happened.
  * @typedef {{name: string, scheme: string, is_erasure_coded: boolean, drive_failures: Failures,
- *     node_failures: Failures | null, degraded_objects: number, lost_objects: number}} PolicyState
+ *     node_failures: Failures | null, degraded_objects: number, lost_objects: number,
+ *     is_upper_bound?: boolean}} PolicyState
  * @typedef {{done: number, total: number}} Progress
  */
 
@@ -28,7 +29,9 @@ export function toleranceSection(policies, { done, total }) {
     const head = ["Policy", ...COLUMNS.map(([, heading]) => heading)].map((text) => element("th", { scope: "col" }, text));
     const table = element("table", { class: "wrapping", "aria-label": "Further failures tolerated" }, element("thead", {}, element("tr", {}, ...head)), element("tbody", {}, ...policies.map(policyRow)));
     const repair = element("p", {}, `Restored ${numberText(done)} of ${countText(total, "missing fragment")}. `, element("progress", { max: total, value: done, "aria-label": "Fragments restored" }));
-    return [element("div", { class: "bar" }, element("h2", {}, "Further failures tolerated")), table, ...(done < total ? [repair] : [])];
+    const caveat = element("p", { class: "doubtful" }, "These figures may be too high, because the console could not check every replica.");
+    const isUpperBound = policies.some((policy) => policy.is_upper_bound);
+    return [element("div", { class: "bar" }, element("h2", {}, "Further failures tolerated")), table, ...(isUpperBound ? [caveat] : []), ...(done < total ? [repair] : [])];
 }
 
 /** @param {PolicyState} policy */

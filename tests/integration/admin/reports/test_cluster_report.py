@@ -5,6 +5,7 @@ import pytest
 from objstore.admin.fan_out import NodeResponses
 from objstore.admin.reports.cluster_report import merge_reports, validate_report
 from objstore.cluster.directory import ClusterDirectory
+from objstore.cluster.status.policies import policy_lines
 from objstore.cluster.strict_json import BadFields, Fields
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import objstore
@@ -70,6 +71,26 @@ def test_copies_that_are_missing_on_two_machines_are_counted_together(directory)
     )
     assert [each["text"] for each in found["reasons"]] == ["object ring: 16 partitions with 1 of 3 replicas available"]
     assert found["verdict"] == "DATA AT RISK"
+
+
+SLOW_DRIVE = reason("unknown", "n2", "drive n2/d1 did not respond within 1.2 s")
+
+
+@pytest.mark.parametrize(
+    ("own", "responses", "expected"),
+    [
+        ([], others(n2=report("n2")), False),
+        ([], others(n2=report("n2", SLOW_DRIVE)), True),
+        ([{**SLOW_DRIVE, "node": "n1"}], others(), True),
+        ([reason("ring", "n2", "n2: its account.ring.gz differs")], others(n2=report("n2")), True),
+        ([], NodeResponses({}, {"n2": "Connection refused"}), False),
+    ],
+    ids=["healthy", "slow remote drive", "slow local drive", "different rings", "failed node"],
+)
+def test_the_tolerance_is_an_upper_bound_if_some_replicas_were_not_checked(directory, own, responses, expected):
+    found = merge_reports(directory, report("n1", *own), responses)
+    assert [each["is_upper_bound"] for each in found["policies"]] == [expected]
+    assert any("may be too high" in line for line in policy_lines(found)) == expected
 
 
 @pytest.mark.parametrize(
