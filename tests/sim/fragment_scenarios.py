@@ -107,8 +107,9 @@ class FragmentScenario:
         network, proxy, describe = self._world.network, self._world.proxies[0], ObjectContext.fragment
 
         def on_prepare(*arguments: Any, **options: Any) -> Any:
-            if (node := current_process().node) is not committer:
-                network.block(proxy.name, node.name)
+            # The container servers stay reachable, because the proxy may wait for the row before it sends a commit.
+            if (server := current_process()).node is not committer:
+                network.block(proxy.name, server.name)
             return describe(*arguments, **options)
 
         with patch.object(ObjectContext, "fragment", on_prepare):

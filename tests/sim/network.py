@@ -79,7 +79,9 @@ CALM = Weather()
 
 @dataclass
 class Network:
-    """servers: The server at each address. blocked: The blocked directions, as (from, to) node names."""
+    """servers: The server at each address.
+    blocked: The blocked directions, as (from, to) node names. `to` may also name a single server's process.
+    """
 
     servers: dict[Address, SimServer] = field(default_factory=dict)
     blocked: set[tuple[str, str]] = field(default_factory=set)
@@ -208,7 +210,12 @@ class Wire:
 
     def is_open(self, way: _Way) -> bool:
         network = self._network
-        return network.passes(way.source, way.target) and self._server.process.name not in network.frozen
+        server = self._server.process.name
+        return (
+            network.passes(way.source, way.target)
+            and network.passes(way.source, server)
+            and server not in network.frozen
+        )
 
 
 class _Way:
