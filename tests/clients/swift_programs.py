@@ -9,7 +9,8 @@ import os
 import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
 from pathlib import Path
 
 from tests.clients.swift_peer import START_S
@@ -86,6 +87,10 @@ class SwiftPrograms:
                 stack.callback(child.terminate)
             for _, _, port in servers:
                 wait_for_port(("127.0.0.1", port), START_S)
+                # Swift listens before it has loaded its application, which takes seconds on a busy machine.
+                with closing(HTTPConnection("127.0.0.1", port, timeout=START_S)) as connection:
+                    connection.request("OPTIONS", "/")
+                    connection.getresponse().read()
             yield
 
     def _start(self, program: str, arguments: Sequence[object], output: int) -> subprocess.Popen[str]:
