@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.clients.scenario import FULL, SMALL, run
+from tests.clients.scenario import FULL, SMALL, Amount, run
+from tests.support.tiers import sized
 
 pytestmark = pytest.mark.cluster
 
@@ -13,5 +14,5 @@ def test_swift_and_rclone_keep_every_byte_and_every_name(tools, tmp_path):
 
 
 @pytest.mark.long
-def test_swift_and_rclone_keep_3000_files_and_1_gib_with_a_node_down(tools, tmp_path):
-    run(tools, tmp_path, FULL, print)
+def test_swift_and_rclone_keep_many_files_and_a_large_one_with_a_node_down(tools, tmp_path):
+    run(tools, tmp_path, sized(Amount(files=600, large_mib=128), campaign=FULL), print)

@@ -13,13 +13,14 @@ from tests.clients.drivers import ADMIN, Command, finish
 from tests.clients.tools import python_with
 from tests.support.cluster import Cluster, until
 from tests.support.packages import programs
+from tests.support.tiers import sized
 
 pytestmark = pytest.mark.cluster
 HERE = os.path.dirname(__file__)
 MIB = 1 << 20
-MANY_FILES, LARGE_BYTES = 3000, 5 << 30
+MANY_FILES, LARGE_BYTES = sized((600, 256 << 20), campaign=(3000, 5 << 30))
 """Of the long tier."""
-ROOM_GIB = 28
+ROOM_GIB = sized(2, campaign=28)
 """Three copies of the large file, what a node that died leaves of its own, and one outside of the cluster."""
 
 
@@ -174,7 +175,7 @@ def test_s3fs_mounts_a_bucket(cluster, tmp_path):
 
 @pytest.fixture
 def roomy(tmp_path):
-    """A folder for what takes tens of GiB, which goes at once."""
+    """A folder for gigabytes of data, which is removed even if the test fails."""
     free_gib = shutil.disk_usage(tmp_path).free >> 30
     if free_gib < ROOM_GIB:
         pytest.skip(f"needs {ROOM_GIB} GiB of disk, {free_gib} are free")
@@ -186,7 +187,7 @@ def roomy(tmp_path):
 
 @pytest.mark.long
 @pytest.mark.parametrize("kind", [s3.Aws, s3.Boto3, s3.Rclone], ids=lambda kind: kind.name)
-def test_3000_files_and_one_of_5_gib_with_a_node_killed_in_mid_transfer(roomy, kind):
+def test_many_files_and_a_large_one_with_a_node_killed_in_mid_transfer(roomy, kind):
     source, back, bucket = roomy / "source", roomy / "back", "killed"
     count = material.standard_library(source, MANY_FILES)
     material.numbered_blocks(source / "large", LARGE_BYTES // MIB)

@@ -5,6 +5,7 @@ Python clients get a venv each. npm, Maven and conda-forge provide one client ea
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -124,11 +125,14 @@ def installed(name: str, pins: bytes, install_into: Callable[[Path], None]) -> P
     """The folder of a client in the cache. install_into creates it anew unless it was installed from the same pins."""
     folder = cache_directory() / name
     record = folder / "installed.txt"
-    if not record.exists() or record.read_bytes() != pins:
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.parent.mkdir(parents=True, exist_ok=True)
-        install_into(folder)
-        record.write_bytes(pins)
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    # Groups of tests that run concurrently may need the same client.
+    with open(f"{folder}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not record.exists() or record.read_bytes() != pins:
+            shutil.rmtree(folder, ignore_errors=True)
+            install_into(folder)
+            record.write_bytes(pins)
     return folder
 
 

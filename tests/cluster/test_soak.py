@@ -11,11 +11,13 @@ from tests.soak.on_cluster import soak_on_loopback
 from tests.soak.on_network import soak_on_network
 from tests.soak.reads import judge_reads
 from tests.support.namespaces import why_not
+from tests.support.tiers import sized
 
 pytestmark = pytest.mark.cluster
 
-SECONDS, SECONDS_LONG = 30, 180
-SECONDS_OF_READS = 120
+SECONDS = sized(20, campaign=30)
+SECONDS_LONG = sized(40, campaign=180)
+SECONDS_OF_READS = sized(30, campaign=120)
 
 
 @pytest.mark.long
@@ -52,13 +54,13 @@ def test_no_read_of_an_erasure_coded_object_misses_an_acknowledged_write(tmp_pat
 
 
 @pytest.mark.long
-def test_nothing_is_lost_in_three_minutes_of_faults(tmp_path):
+def test_nothing_is_lost_in_a_longer_run_of_faults(tmp_path):
     outcome = soak_on_loopback(tmp_path, SECONDS_LONG, random.randrange(1 << 32))
     assert outcome.problems == [], outcome.report
 
 
 @pytest.mark.long
-def test_nothing_is_lost_in_three_minutes_of_faults_when_links_are_cut_as_well(tmp_path):
+def test_nothing_is_lost_in_a_longer_run_of_faults_when_links_are_cut_as_well(tmp_path):
     if reason := why_not():
         pytest.skip(reason)
     outcome = soak_on_network(tmp_path, SECONDS_LONG, random.randrange(1 << 32))

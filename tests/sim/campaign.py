@@ -37,24 +37,25 @@ ENGINES = ("packed", "files")
 """The three lengths have no common divisor, so that their cycles meet in every combination."""
 
 
-def batches(first: int, count: int, without: str = "") -> Iterator[tuple[range, list[str]]]:
+def batches(first: int, count: int, without: str = "", size: int = BATCH_SEEDS) -> Iterator[tuple[range, list[str]]]:
     """Yields the seeds and the other options of each batch. `without` names a mix to leave out."""
-    starts = range(first, first + count, BATCH_SEEDS)
+    starts = range(first, first + count, size)
     kinds = (kind for kind in zip(cycle(MIXES), cycle(SCHEMES), cycle(ENGINES)) if kind[0][1] != without)
     for start, (mix, scheme, engine) in zip(starts, kinds, strict=False):
-        yield range(start, min(start + BATCH_SEEDS, first + count)), [*mix, "--scheme", scheme, "--engine", engine]
+        yield range(start, min(start + size, first + count)), [*mix, "--scheme", scheme, "--engine", engine]
 
 
 def main(argv: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.sim.campaign", description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--seeds", type=int, default=2000, help="the number of seeds")
     parser.add_argument("--first", type=int, default=1000, help="the first seed")
+    parser.add_argument("--batch", type=int, default=BATCH_SEEDS, help="the number of seeds with the same options")
     parser.add_argument("--jobs", type=int, default=1, help="seeds at once")
     parser.add_argument("--without", default="", metavar="MIX", help="leave out a mix; `moves` is by far the slowest")
     arguments = parser.parse_args(argv)
     done, failed, began_s = 0, 0, time.monotonic()
     with suppress(KeyboardInterrupt):
-        for seeds, options in batches(arguments.first, arguments.seeds, arguments.without):
+        for seeds, options in batches(arguments.first, arguments.seeds, arguments.without, arguments.batch):
             chosen = ["--seeds", f"{seeds[0]}..{seeds[-1]}", "--jobs", str(arguments.jobs)]
             found = subprocess.run(
                 [sys.executable, "-m", "tests.sim", *options, *chosen], capture_output=True, text=True

@@ -3,12 +3,16 @@
 A run needs a process that has not used the real clock (tests/sim/host.py), so each test starts one.
 """
 
+import math
 import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from tests.sim import campaign
+from tests.support.tiers import sized
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
@@ -46,8 +50,8 @@ FOUND = {
 """The seeds that found a bug, and the bug that each found."""
 
 
-READS = dict.fromkeys(("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "2"), "1..8")
-"""The faults under which no response may miss an acknowledged write, and the seeds to run."""
+READS = ("none", "busy", "killed,clocks", "frozen", "in-turns", "left-behind", "2")
+"""The faults under which no response may miss an acknowledged write."""
 PROMISE_CAUGHT_BY = {
     "one answer": "killed,clocks",
     "clocks trusted": "clocks",
@@ -119,6 +123,14 @@ def passes(*arguments):
     return found.stdout
 
 
+def seeds_pass(first, last, *options):
+    """Runs the whole range in a campaign, and otherwise its first sixth."""
+    seeds = range(first, last + 1)
+    seeds = sized(seeds[: math.ceil(len(seeds) / 6)], campaign=seeds)
+    output = passes(*options, "--seeds", f"{first}..{seeds[-1]}", "--jobs", "2")
+    assert re.search(rf"^({len(seeds)} seeds, 0 failed|runs that hold +{len(seeds)}\b)", output, re.MULTILINE), output
+
+
 def test_after_all_faults_everything_acknowledged_is_there_whole_and_counted():
     assert "1 seeds, 0 failed" in passes("--seeds", "1..1")
 
@@ -131,7 +143,7 @@ def test_the_cluster_heals_on_the_packed_engine_which_merges_and_compacts_meanwh
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies", "events", "lifecycle"])
 def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
-    assert "10 seeds, 0 failed" in passes("--engine", "packed", "--mix", mix, "--seeds", "2..11", "--jobs", "2")
+    seeds_pass(2, 11, "--engine", "packed", "--mix", mix)
 
 
 @pytest.mark.long
@@ -140,7 +152,7 @@ def test_the_cluster_heals_on_the_packed_engine_in_every_mix(mix):
     [("reads", "in-turns"), ("reads", "3"), ("race", "busy,clocks"), ("moves", "none"), ("locks", "busy,killed")],
 )
 def test_strong_consistency_holds_on_the_packed_engine(mix, faults):
-    passes("--engine", "packed", "--mix", mix, "--faults", faults, "--seeds", "1..6", "--jobs", "2")
+    seeds_pass(1, 6, "--engine", "packed", "--mix", mix, "--faults", faults)
 
 
 @pytest.mark.long
@@ -163,39 +175,39 @@ def test_the_cluster_heals_on_the_memory_engine():
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["plain", "deep", "accounts", "rsync", "policies"])
 def test_the_cluster_heals_on_the_memory_engine_in_every_mix(mix):
-    assert "6 seeds, 0 failed" in passes("--engine", "memory", "--mix", mix, "--seeds", "2..7", "--jobs", "2")
+    seeds_pass(2, 7, "--engine", "memory", "--mix", mix)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(("mix", "faults"), [("reads", "in-turns"), ("race", "busy,clocks"), ("moves", "none")])
 def test_strong_consistency_holds_on_the_memory_engine(mix, faults):
-    passes("--engine", "memory", "--mix", mix, "--faults", faults, "--seeds", "2..3", "--jobs", "2")
+    seeds_pass(2, 3, "--engine", "memory", "--mix", mix, "--faults", faults)
 
 
 @pytest.mark.long
 def test_after_all_faults_everything_is_there_in_many_more_runs():
-    assert "249 seeds, 0 failed" in passes("--seeds", "2..250", "--jobs", "2")
+    seeds_pass(2, 250)
 
 
 @pytest.mark.long
 def test_after_faults_that_look_for_certain_losses_everything_is_there():
-    assert "100 seeds, 0 failed" in passes("--mix", "deep", "--seeds", "1..100", "--jobs", "2")
+    seeds_pass(1, 100, "--mix", "deep")
 
 
 @pytest.mark.long
 def test_every_acknowledged_change_reaches_its_event_target():
-    assert "20 seeds, 0 failed" in passes("--mix", "events", "--seeds", "1..20", "--jobs", "2")
+    seeds_pass(1, 20, "--mix", "events")
 
 
 @pytest.mark.long
 def test_after_all_faults_nothing_is_left_of_accounts_that_were_deleted():
-    assert "40 seeds, 0 failed" in passes("--mix", "accounts", "--seeds", "1..40", "--jobs", "2")
+    seeds_pass(1, 40, "--mix", "accounts")
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("mix", ["rsync", "policies"])
 def test_after_all_faults_everything_is_there_by_rsync_and_with_two_policies(mix):
-    assert "20 seeds, 0 failed" in passes("--mix", mix, "--seeds", "1..20", "--jobs", "2")
+    seeds_pass(1, 20, "--mix", mix)
 
 
 @pytest.mark.long
@@ -228,26 +240,25 @@ def test_no_read_misses_an_acknowledged_write_in_one_run(faults):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("faults", "seeds"), READS.items())
-def test_no_read_misses_an_acknowledged_write(faults, seeds):
-    told = passes("--mix", "reads", "--seeds", seeds, "--faults", faults, "--jobs", "2")
-    assert re.search(r"^runs that hold +8$", told, re.MULTILINE), told
+@pytest.mark.parametrize("faults", READS)
+def test_no_read_misses_an_acknowledged_write(faults):
+    seeds_pass(2, 8, "--mix", "reads", "--faults", faults)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("faults", "seeds"), [("none", "1..3"), ("busy", "1..3"), ("3", "1..3")])
-def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults, seeds):
-    passes("--mix", "churn", "--seeds", seeds, "--faults", faults, "--jobs", "2")
+@pytest.mark.parametrize("faults", ["none", "busy", "3"])
+def test_a_container_is_there_as_it_was_until_its_delete_is_answered(faults):
+    seeds_pass(1, 3, "--mix", "churn", "--faults", faults)
 
 
 @pytest.mark.long
 def test_of_an_object_that_all_write_at_once_nobody_finds_a_write_twice():
-    passes("--mix", "race", "--seeds", "1..40", "--faults", "busy,clocks", "--jobs", "2")
+    seeds_pass(1, 40, "--mix", "race", "--faults", "busy,clocks")
 
 
 @pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_in_many_more_runs():
-    passes("--mix", "reads", "--seeds", "9..60", "--faults", "killed,clocks", "--jobs", "2")
+    seeds_pass(9, 60, "--mix", "reads", "--faults", "killed,clocks")
 
 
 @pytest.mark.long_except("one answer")
@@ -264,12 +275,12 @@ def test_clients_hear_of_it_when_a_write_comes_twice(mutation):
 
 @pytest.mark.long
 def test_no_request_fails_when_a_drive_or_node_is_lost_during_a_planned_change():
-    passes("--mix", "moves", "--seeds", "2..40", "--jobs", "2")
+    seeds_pass(2, 40, "--mix", "moves")
 
 
 @pytest.mark.long
 def test_no_read_misses_an_acknowledged_write_with_more_faults_during_a_planned_change():
-    passes("--mix", "moves", "--faults", "3", "--seeds", "1..20", "--jobs", "2")
+    seeds_pass(1, 20, "--mix", "moves", "--faults", "3")
 
 
 @pytest.mark.long
@@ -300,7 +311,7 @@ def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
 @pytest.mark.long
 @pytest.mark.parametrize("faults", ["none", "busy,killed", "3"])
 def test_no_locked_version_is_lost(faults):
-    assert "4 seeds, 0 failed" in passes("--mix", "locks", "--faults", faults, "--seeds", "1..4", "--jobs", "2")
+    seeds_pass(1, 4, "--mix", "locks", "--faults", faults)
 
 
 @pytest.mark.long
@@ -322,9 +333,11 @@ def test_an_object_that_a_read_has_rolled_forward_still_expires():
 
 @pytest.mark.long
 def test_erasure_coded_objects_survive_every_mix_on_both_engines():
-    command = [sys.executable, "-m", "tests.sim.campaign", "--seeds", "88", "--jobs", "2"]
+    batch = sized(1, campaign=4)
+    count = len(campaign.MIXES) * len(campaign.ENGINES) * batch
+    command = [sys.executable, "-m", "tests.sim.campaign", "--seeds", str(count), "--batch", str(batch), "--jobs", "2"]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S)
-    assert found.returncode == 0 and "88 seeds, 0 failed" in found.stdout, found.stdout + found.stderr
+    assert found.returncode == 0 and f"{count} seeds, 0 failed" in found.stdout, found.stdout + found.stderr
 
 
 @pytest.mark.long
@@ -360,7 +373,7 @@ def test_every_mutation_is_tried():
 @pytest.mark.parametrize("options", [(), ("--scheme", "2+2", "--engine", "packed")], ids=["copies", "2+2"])
 @pytest.mark.parametrize("faults", ["none", "2"])
 def test_clients_notice_nothing_while_their_buckets_move(faults, options):
-    passes("--mix", "buckets", "--faults", faults, "--seeds", "1..4", *options)
+    seeds_pass(1, 4, "--mix", "buckets", "--faults", faults, *options)
 
 
 @pytest.mark.long

@@ -1,4 +1,6 @@
-"""Markers that keep some cases of a parametrized test in the default tier, and mark the others `long`.
+"""The tiers of tests: the default, all tests (--all), and all tests with more seeds, time and data (--campaign).
+
+Two markers keep some cases of a parametrized test in the default tier, and mark the others `long`.
 
 @pytest.mark.long_except("rsync")    the cases with these ids run by default
 @pytest.mark.sampled                 the first case and about one in eight of the others run by default
@@ -6,6 +8,7 @@
 A sample depends only on the ids, so every run has the same one.
 """
 
+import os
 import zlib
 from collections import defaultdict
 
@@ -17,6 +20,11 @@ SAMPLE_ONE_IN = 8
 def is_default(config):
     """Returns whether this run leaves out the long tests."""
     return config.option.markexpr == "not long"
+
+
+def sized(usual, *, campaign):
+    """Returns the number of seeds, the duration or the amount of data of a long test in this run."""
+    return campaign if os.environ.get("OBJSTORE_TEST_CAMPAIGN") else usual
 
 
 def mark_long_cases(items):
