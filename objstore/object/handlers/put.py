@@ -30,6 +30,7 @@ from objstore.object.handlers.put_body import (
     announced_headers,
     is_unwanted,
     parse_put,
+    without_rival_overrides,
 )
 from objstore.object.handlers.put_fragment import FragmentPut
 from objstore.object.updates.container_updates import (
@@ -114,7 +115,7 @@ class PutHandler:
         if is_unwanted(self._context, request, stored):
             return plain(HTTPStatus.PRECONDITION_FAILED, "The object exists")
         if stored.data_timestamp == upload.timestamp:
-            headers = dict(self._report_again(request, upload, stored))
+            headers = dict(self._report_again(without_rival_overrides(request, stored), upload, stored))
             if is_same_write(stored.headers, announced_headers(self._context, request, upload)):
                 headers[SAME_WRITE] = "yes"
             return refused(Conflict(upload.address.name, upload.timestamp), headers)

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from objstore.core.errors import BadRequest
 from objstore.core.http.conditional import entity_tags
+from objstore.core.http.headers import environ_key
 from objstore.core.names import BackendPath
 from objstore.core.timestamp import Timestamp
 from objstore.http.server.input import RequestInput
@@ -28,6 +29,7 @@ from objstore.runtime.checksum import parse_crc
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import CONTENT_TYPE, CRC_HEADER, ETAG, StoredObject, has_foreign_crc
 from objstore.wire.consistency.promise import WriteOrder
+from objstore.wire.container_update import SENT_OVERRIDE
 from objstore.wire.fragments import OBJECT_ETAG, Fragment
 from objstore.wire.object_change import is_replicated, next_part_power
 from objstore.wire.object_put import (
@@ -97,6 +99,18 @@ def announced_headers(context: ObjectContext, request: Request, upload: PutParam
     """Returns the headers that a PUT would store, as far as they are known before its body."""
     own = {CONTENT_TYPE: upload.content_type, ETAG: request.header(ETAG) or ""}
     return own | context.headers_to_store(request, with_sysmeta=True)
+
+
+def without_rival_overrides(request: Request, stored: StoredObject) -> Request:
+    """Returns the request from which to resend the row of a stored object that has the same timestamp.
+
+    If the request announces a different body, its listing overrides do not describe that object and are removed.
+    """
+    etag = (request.header(OBJECT_ETAG) or request.header(ETAG) or "").strip('"')
+    if etag in ("", stored.headers.get(OBJECT_ETAG), stored.headers.get(ETAG)):
+        return request
+    prefix = environ_key(SENT_OVERRIDE)
+    return Request({key: value for key, value in request.environ.items() if not key.startswith(prefix)})
 
 
 class PutBody:

@@ -23,6 +23,7 @@ from objstore.object.handlers.put_body import (
     ReceivedBody,
     announced_headers,
     is_unwanted,
+    without_rival_overrides,
 )
 from objstore.storage.address import ObjectAddress
 from objstore.storage.engine import ETAG, Absent, StoredObject
@@ -98,6 +99,7 @@ class FragmentPut:
         is_again = is_true(request.header(AGAIN))
         if is_prepare_only(request.header) and is_own and not is_again:
             return None  # A repair has overtaken this request.
+        request = without_rival_overrides(request, stored)
         return refused(conflict, self._commits.report(request, upload.path, address, None, is_again=True))
 
     def _store(

@@ -12,6 +12,7 @@ from objstore.peers.exchange import BackendExchange, BackendRequest, wait_for_co
 from objstore.proxy.services import RingLocation, Services
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
+from objstore.wire.fragments import COMMIT
 from objstore.wire.update_targets import (
     AGAIN,
     CONTAINER,
@@ -67,5 +68,7 @@ def _targets_reached(
     if head.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         services.faults.refused(exchange.node, head.status)
         return None
-    is_known = is_done(exchange.request.method, head.status) or head.status == HTTPStatus.CONFLICT
+    method = exchange.request.method
+    # A superseded COMMIT gets 202. Its 409 is a refusal, for which the server has sent no row.
+    is_known = is_done(method, head.status) or (head.status == HTTPStatus.CONFLICT and method != COMMIT)
     return acknowledged_targets(targets, head.headers) if is_known else None
