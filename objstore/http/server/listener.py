@@ -31,6 +31,7 @@ from objstore.runtime.shared_memory.connection_shares import DEFER_S, Connection
 __all__ = ["Server", "ServerLimits"]
 
 _FIRST_REQUEST_S = 0.5
+_POLL_S = 0.01
 _ACCEPT_PAUSE_S = 0.25
 _PEAK_CONNECTIONS = 1000
 """After a peak of this many connections, enough memory is freed to be worth returning to the system."""
@@ -118,7 +119,8 @@ class Server:
                 connection.evict()
         if self._connections:
             # A newly accepted connection has a request in flight, which closing it now would drop.
-            green.call_after(min(_FIRST_REQUEST_S, grace_s), self._evict_parked)
+            # The second timer lets the hub first see the requests that have arrived while this process was stalled.
+            green.call_after(min(_FIRST_REQUEST_S, grace_s), lambda: green.call_after(_POLL_S, self._evict_parked))
             green.call_after(grace_s, self._abort_all)
         else:
             self._end()

@@ -667,6 +667,24 @@ def test_drain_answers_a_connection_whose_first_request_is_on_the_way():
         wait_until(lambda: running.server.connection_count == 0)
 
 
+def test_drain_serves_a_first_request_that_arrives_while_the_server_is_busy_until_the_deadline(monkeypatch):
+    monkeypatch.setattr("objstore.http.server.listener._FIRST_REQUEST_S", 0)
+
+    def app(environ, start_response):
+        if environ["wsgi.input"].read():
+            running.server.drain(5)
+            fresh.send(GET)
+        start_response("200 OK", [("Content-Length", "2")])
+        return [b"ok"]
+
+    with running_server(app) as running, running.connect() as fresh, running.connect() as busy:
+        wait_until(lambda: running.server.connection_count == 2)
+        busy.send(b"PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\n")
+        wait_until(lambda: len(running.server.parked) == 1)
+        busy.send(b"x")
+        assert fresh.read_to_end().startswith(b"HTTP/1.1 200 OK")
+
+
 def test_a_drained_server_releases_its_application():
     app = answering(headers=[("Content-Length", "0")])
     with running_server(app) as running:
