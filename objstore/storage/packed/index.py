@@ -17,6 +17,7 @@ from __future__ import annotations
 import errno
 import os
 import sqlite3
+import weakref
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -98,16 +99,15 @@ class Index:
         self.is_damaged = False
         self._connection = connection
         self._execute = connection.cursor().execute
-
-    def __del__(self) -> None:
-        finalize(partial(_close, self.path, self._connection))
+        # With __del__, the collection of a cycle could finalize the connection first, in the event loop's thread.
+        weakref.finalize(self, finalize, partial(_close, path, connection)).atexit = False
 
     @classmethod
     def open(cls, path: str, *, is_writer: bool = False, is_new: bool = False) -> Index:
         uri = f"file:{quote(path)}?mode={'rwc' if is_new else 'rw'}"
         _wait_for_drive(path)
         try:
-            connection = sqlite3.connect(uri, _BUSY_S, isolation_level=None, check_same_thread=False, uri=True)
+            connection = sqlite3.connect(uri, timeout=_BUSY_S, isolation_level=None, check_same_thread=False, uri=True)
         except sqlite3.Error as error:
             raise _translated(path, error) from None
         index = cls(path, connection)
