@@ -2,10 +2,10 @@
 
 import gc
 import os
+import sys
 
 import pytest
 from hypothesis import settings
-from hypothesis.internal.conjecture import providers
 
 from tests.support import idle_clock, tiers
 from tests.support.packages import programs
@@ -47,7 +47,8 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "drive_threads: the module's disk calls never run in the hub (inline_drives.py)")
-    if tiers.is_default(config):
+    # Old releases of Hypothesis lack this module.
+    if tiers.is_default(config) and (providers := sys.modules.get("hypothesis.internal.conjecture.providers")):
         # Hypothesis parses every imported module for constants to try as inputs, which takes seconds in each process.
         providers.is_local_module_file = lambda path: False
 

@@ -199,8 +199,8 @@ def test_a_denial_of_everything_outside_a_network_of_aws_applies_to_every_reques
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ('{\n  "Statement": [\n    {},\n  ]\n}', "trailing comma at line 3, column 7"),
-        ('{\r\n  "Statement": [],\r\n}', "trailing comma at line 2, column 18"),
+        ('{\n  "Statement": [\n    {},\n  ]\n}', "trailing comma.* at line 3, column 7"),
+        ('{\r\n  "Statement": [],\r\n}', "trailing comma.* at line 2, column 18"),
         ('{\n  "Statement": [\n    {} {}]}', "delimiter at line 3, column 8"),
         ('{"Statement": "open', "starting at line 1, column 15"),
         ("\ufeff{}", "byte order mark"),
