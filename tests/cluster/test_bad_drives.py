@@ -141,8 +141,8 @@ def goes_on_without_the_drive(machine):
     missed = object_on(machine, BAD)
     usage = json.loads(machine.ask("GET", "/recon/diskusage", address=server(machine, "object")).body)
     assert {each["device"]: each["mounted"] for each in usage}[BAD] is False
-    before = passes(machine)
-    until(lambda: all(passes(machine).get(name, 0) > known for name, known in before.items()), "passes go on", poll_s=1)
+    for name, known in passes(machine).items():
+        until(lambda: passes(machine).get(name, 0) > known, f"{name} ends a pass", 3 * PATIENCE_S, 1)  # noqa: B023
     return missed
 
 

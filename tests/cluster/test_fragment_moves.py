@@ -56,8 +56,9 @@ def fewest_fragments(cluster) -> int:
     return min(len(resolve(set(chain(*each.names.values()))).fragments) for each in objects(cluster))
 
 
-def totals(cluster) -> Counter:
+def totals(cluster, node=None) -> Counter:
     daemons = json.loads(objstore("status", cluster.directory.root, "--json")[1])["daemons"]
+    daemons = [each for each in daemons if node in (None, each["node"])]
     return sum((Counter(each["totals"]) for each in daemons if each["daemon"] == "object-reconstructor"), Counter())
 
 
@@ -81,7 +82,7 @@ def assert_readable(cluster) -> None:
     ids=["add", "drain", "replace"],
 )
 def test_only_the_share_of_the_drive_moves_and_it_is_copied(cluster, words, source, destination):
-    before, counted = placement(cluster), totals(cluster)
+    before, counted = placement(cluster), {node: totals(cluster, node) for node in cluster.nodes}
     change(cluster, "drive", *words)
     # The drives are read one after another, so a fragment that is moving could be missed. The next look finds it.
     fewest = set()
@@ -94,10 +95,21 @@ def test_only_the_share_of_the_drive_moves_and_it_is_copied(cluster, words, sour
     moves = [(before[key], drive) for key, drive in placement(cluster).items() if drive != before[key]]
     assert moves and all(source in (None, old) and destination in (None, new) for old, new in moves)
     assert source is None or len(moves) == list(before.values()).count(source)
-    until(lambda: (totals(cluster) - counted)["copied"] >= len(moves), "the last pass is reported")
-    done = totals(cluster) - counted
-    assert (done["copied"], done["rebuilt"], fewest) == (len(moves), 0, {FRAGMENTS})
+    assert fewest == {FRAGMENTS}
+    for node in cluster.nodes:
+        assert_copied_its_share(cluster, node, counted[node], moves)
     assert_readable(cluster)
+
+
+def assert_copied_its_share(cluster, node, counted, moves):
+    """A destination that is late to load the last ring may also copy a fragment back to its source on another node."""
+    between_nodes = [(old.partition("/")[0], new.partition("/")[0]) for old, new in moves]
+    sent = sum(old == node for old, _ in between_nodes)
+    received = sum(old != node == new for old, new in between_nodes)
+    until(lambda: (totals(cluster, node) - counted)["copied"] >= sent, "the last pass is reported")
+    done = totals(cluster, node) - counted
+    print(f"{node} copied {done['copied']} fragments; {sent} moved from it, and {received} to it")
+    assert done["copied"] <= sent + received and not done["rebuilt"]
 
 
 def test_two_nodes_may_fail_before_any_fragment_has_reached_the_new_drive(cluster):
