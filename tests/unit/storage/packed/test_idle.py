@@ -1,5 +1,6 @@
 """A process closes a log that it does not use, and finds whatever is there when it returns."""
 
+import gc
 import os
 import shutil
 from contextlib import suppress
@@ -27,6 +28,7 @@ def let_close(root):
 
 @pytest.fixture
 def engine(start):
+    gc.collect()  # pytest reuses the path of the previous case, whose unreachable engines may still have files open.
     return start(idle_s=0.01)
 
 
