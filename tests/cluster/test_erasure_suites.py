@@ -6,10 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.tiers import campaign_only
+
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 
-@pytest.mark.parametrize("suite", ["functional", "s3"])
+@pytest.mark.parametrize("suite", [pytest.param("functional", marks=campaign_only()), "s3"])
 def test_the_suite_passes(suite):
     command = [sys.executable, "-m", "pytest", f"tests/{suite}", "--erasure", "2+2", "-m", "not long"]
     done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=1800)

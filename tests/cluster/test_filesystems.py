@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.packages import programs
+from tests.support.tiers import campaign_only
 
 pytestmark = pytest.mark.cluster
 
@@ -56,7 +57,7 @@ def image_of(kind, path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", ["ext4", "xfs", "tmpfs"])
+@pytest.mark.parametrize("kind", ["ext4", "xfs", pytest.param("tmpfs", marks=campaign_only())])
 def test_the_engine_keeps_its_contract(mounted, kind):
     if os.geteuid() != 0:
         pytest.skip("only root may mount file systems: run this as root")

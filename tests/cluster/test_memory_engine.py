@@ -12,6 +12,7 @@ from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
 from tests.support.healing import asked
 from tests.support.memory_cluster import object_files, use_memory_engine
+from tests.support.tiers import campaign_only
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
@@ -50,6 +51,7 @@ def test_a_node_that_lost_its_memory_is_refilled_and_audited(tmp_path):
     assert not object_files(cluster)
 
 
+@campaign_only()
 def test_the_functional_tests_pass():
     command = [sys.executable, "-m", "pytest", "tests/functional", "--engine", "memory", "-m", "not long"]
     done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, text=True, timeout=1800)

@@ -11,7 +11,7 @@ from tests.soak.on_cluster import soak_on_loopback
 from tests.soak.on_network import soak_on_network
 from tests.soak.reads import judge_reads
 from tests.support.namespaces import why_not
-from tests.support.tiers import sized
+from tests.support.tiers import campaign_only, sized
 
 pytestmark = pytest.mark.cluster
 
@@ -54,6 +54,7 @@ def test_no_read_of_an_erasure_coded_object_misses_an_acknowledged_write(tmp_pat
 
 
 @pytest.mark.long
+@campaign_only()
 def test_nothing_is_lost_in_a_longer_run_of_faults(tmp_path):
     outcome = soak_on_loopback(tmp_path, SECONDS_LONG, random.randrange(1 << 32))
     assert outcome.problems == [], outcome.report

@@ -8,6 +8,7 @@ import tomllib
 import pytest
 
 from tests.installation.checkout import copy_to, pythons, run
+from tests.support.tiers import campaign_only
 
 pytestmark = pytest.mark.long
 LOCK_S = 600.0
@@ -27,10 +28,11 @@ def quick_tests_pass(checkout, python=sys.executable):
     assert " passed" in output.splitlines()[-1]
 
 
-def test_the_newest_packages_that_pyproject_allows_pass(tmp_path):
+def test_the_newest_packages_that_pyproject_allows_pass_on_the_newest_python(tmp_path):
     checkout = copy_to(tmp_path / "checkout")
     run("./bin/lock", cwd=checkout, timeout_s=LOCK_S)
-    quick_tests_pass(checkout)
+    installed = {**pythons(VERSIONS), HERE: sys.executable}
+    quick_tests_pass(checkout, installed[max(installed)])
 
 
 def test_the_lowest_packages_that_pyproject_allows_pass(tmp_path):
@@ -43,6 +45,7 @@ def test_the_lowest_packages_that_pyproject_allows_pass(tmp_path):
     quick_tests_pass(checkout)
 
 
+@campaign_only()
 @pytest.mark.parametrize("version", [version for version in VERSIONS if version != HERE])
 def test_every_python_passes(version, tmp_path):
     python = pythons([version]).get(version)

@@ -15,9 +15,12 @@ import pytest
 from tests.promises import answers, everything, releases
 from tests.support.cluster import PATIENCE_S, TODAY, until
 from tests.support.machines import Machines
+from tests.support.tiers import sized
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 CLIENTS = 4
+PAUSE_S = sized(1.0, campaign=0.0)
+"""Each client's pause between two objects. Without it, the passes that the test waits for grow ever longer."""
 
 
 class Load:
@@ -68,7 +71,7 @@ class Load:
     def _client(self, number):
         chance = random.Random(number)
         for count in range(1 << 30):
-            if self._is_over.is_set():
+            if self._is_over.wait(PAUSE_S):
                 return
             name, body = f"/load/{number}-{count}", b"%d" % count * chance.choice((1, 1000, 30000))
             self._expect(201, "PUT", name, body)

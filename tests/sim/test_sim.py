@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim import campaign
-from tests.support.tiers import sized
+from tests.support.tiers import sample_of, sized
 
 ROOT = Path(__file__).parents[2]
 PATIENCE_S = 1800
@@ -124,9 +124,9 @@ def passes(*arguments):
 
 
 def seeds_pass(first, last, *options):
-    """Runs the whole range in a campaign, and otherwise its first sixth."""
+    """Runs the whole range in a campaign, and otherwise its first tenth."""
     seeds = range(first, last + 1)
-    seeds = sized(seeds[: math.ceil(len(seeds) / 6)], campaign=seeds)
+    seeds = sized(seeds[: math.ceil(len(seeds) / 10)], campaign=seeds)
     output = passes(*options, "--seeds", f"{first}..{seeds[-1]}", "--jobs", "2")
     assert re.search(rf"^({len(seeds)} seeds, 0 failed|runs that hold +{len(seeds)}\b)", output, re.MULTILINE), output
 
@@ -162,7 +162,7 @@ def test_a_drive_that_has_lost_a_write_is_not_trusted(engine):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mutation", PACKED_CAUGHT_BY)
+@pytest.mark.parametrize("mutation", sample_of(PACKED_CAUGHT_BY))
 def test_mutations_of_write_batches_and_of_the_packed_engine_are_noticed(mutation):
     assert_noticed(mutation, *PACKED_CAUGHT_BY[mutation], "--engine", "packed")
 
@@ -303,7 +303,7 @@ def test_what_is_broken_on_purpose_is_noticed(mutation):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mutation", CAUGHT_BY_MORE)
+@pytest.mark.parametrize("mutation", sample_of(CAUGHT_BY_MORE))
 def test_what_is_broken_on_purpose_in_other_places_is_noticed(mutation):
     assert_noticed(mutation, *CAUGHT_BY_MORE[mutation])
 
@@ -341,7 +341,7 @@ def test_erasure_coded_objects_survive_every_mix_on_both_engines():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mutation", FRAGMENTS_CAUGHT_BY)
+@pytest.mark.parametrize("mutation", sample_of(FRAGMENTS_CAUGHT_BY))
 def test_mutations_of_erasure_coding_are_noticed(mutation):
     mix, faults = FRAGMENTS_CAUGHT_BY[mutation]
     assert_heard(mix, mutation, faults, "--scheme", "2+2")
@@ -377,6 +377,6 @@ def test_clients_notice_nothing_while_their_buckets_move(faults, options):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mutation", ["retired without metadata", "late uploads ignored", "scans skipped"])
+@pytest.mark.parametrize("mutation", sample_of(["scans skipped", "retired without metadata", "late uploads ignored"]))
 def test_mutations_of_a_move_are_noticed(mutation):
     assert_heard("buckets", mutation, "none")

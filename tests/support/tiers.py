@@ -1,4 +1,4 @@
-"""The tiers of tests: the default, all tests (--all), and all tests with more seeds, time and data (--campaign).
+"""The tiers of tests: the default, the long tests (--all), and more seeds, time, data and cases (--campaign).
 
 Two markers keep some cases of a parametrized test in the default tier, and mark the others `long`.
 
@@ -25,6 +25,16 @@ def is_default(config):
 def sized(usual, *, campaign):
     """Returns the number of seeds, the duration or the amount of data of a long test in this run."""
     return campaign if os.environ.get("OBJSTORE_TEST_CAMPAIGN") else usual
+
+
+def sample_of(cases):
+    """Returns all cases in a campaign, and otherwise one in eight."""
+    return list(cases)[:: sized(SAMPLE_ONE_IN, campaign=1)]
+
+
+def campaign_only():
+    """Returns a marker for a long test that repeats others in another configuration."""
+    return pytest.mark.skipif(sized(True, campaign=False), reason="runs only with ./bin/runtests --campaign")
 
 
 def mark_long_cases(items):
