@@ -25,7 +25,7 @@ CAUGHT_BY_MORE = {
     "lost on the way": ("plain", "1..20"),
     "last row wins": ("plain", "1..20"),
     "early removal": ("deep", "50..130"),
-    "one is enough": ("plain", "50..130"),
+    "one is enough": ("deep", "20..100"),
     "rows dropped": ("deep", "1..40"),
     "unchecked reads": ("deep", "1..60"),
     "rows unsynced": ("deep", "40..120"),
