@@ -33,7 +33,7 @@ CAUGHT_BY_MORE = {
     "events stored later": ("events", "1..40"),
     "intents ignored": ("events", "1..40"),
     "reaped in name only": ("accounts", "1..20"),
-    "rsync is believed": ("rsync", "1..20"),
+    "rsync is believed": ("rsync", "40..200"),
     "never told again": ("deep", "1..20"),
     "deleted before it was moved": ("policies", "1..20"),
 }
