@@ -39,6 +39,7 @@ RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together. A report takes up to three seconds if a drive stalls."""
 _LIST_MAX = 10_000
 _TEXT_MAX = 4096
+_BACKFILL = "votes"
 _RECOUNTED = ("copies", "fragments", "lost-objects")
 """The kinds of reason that are derived anew from the reports of all nodes."""
 _CLUSTER_WIDE = (*_RECOUNTED, "ring")
@@ -77,7 +78,8 @@ def merge_reports(
     """Builds the result of cluster_report() from the local report `mine` and the validated reports of the other
     nodes."""
     here = Fields(mine, "status")
-    found = list(_reasons(here))
+    # A node's own report of its backfill is newer than what the coordinator has relayed.
+    found = [each for each in _reasons(here) if not (each.reason.what == _BACKFILL and each.reason.node in others.good)]
     reports = [here, *others.good.values()]
     copies = _missing_copies(directory, reports)
     repair = combined_report(ReconstructionReport.of(report.plain().get("reconstruction")) for report in reports)
@@ -173,7 +175,7 @@ def _reasons(report: Fields, machine: str = "") -> Iterator[_Finding]:
 def _is_its_own(reason: HealthProblem, report: Fields) -> bool:
     """Returns whether a reason concerns the reporting node itself, as opposed to second-hand information about
     others."""
-    if reason.what == "unknown":
+    if reason.what in ("unknown", _BACKFILL):
         return reason.node in {node.text("name") for node in report.objects("nodes", NODES_MAX)}
     return reason.what not in _CLUSTER_WIDE
 

@@ -62,6 +62,18 @@ def test_what_others_say_of_others_is_not_repeated(directory):
     assert [each["text"] for each in found["reasons"]] == [own["text"]]
 
 
+def test_a_backfill_is_reported_once_and_by_its_own_node_if_that_responds(directory):
+    def relayed(*nodes):
+        return [reason("votes", node, f"node {node} is backfilling") for node in nodes]
+
+    def own(node):
+        return reason("votes", node, f"drive {node}/d1 is backfilling")
+
+    local = report("n1", own("n1"), *relayed("n2", "n3"))
+    found = merge_reports(directory, local, others(n2=report("n2", own("n2"), *relayed("n1", "n3"))))
+    assert sorted(each["text"].split()[1] for each in found["reasons"]) == ["n1/d1", "n2/d1", "n3"]
+
+
 def test_copies_that_are_missing_on_two_machines_are_counted_together(directory):
     devices = [device for device in load(directory.etc / "object.ring.gz").devices if device is not None]
     first, second = ([{"ip": device.ip, "port": device.port, "drive": device.device}] for device in devices[:2])
