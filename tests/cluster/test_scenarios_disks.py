@@ -236,12 +236,8 @@ def test_a_disk_is_full(mounted):
     fill(scene, "full")
     scene.heal()
     ballast = disk.point / "ballast"
-    with open(ballast, "wb") as file:
-        try:
-            while file.write(bytes(1 << 16)):
-                file.flush()
-        except OSError:
-            pass
+    with pytest.raises(OSError, match="No space left"):
+        ballast.write_bytes(bytes(13 << 20))
     for number in range(6):
         scene.ledger.put("full", f"during{number}", BODY[:200_000])
     scene.ledger.delete("full", "o3")
