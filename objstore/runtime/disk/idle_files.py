@@ -25,7 +25,8 @@ class IdleFiles(Generic[T]):
 
     def __init__(self, idle_s: float | None, on_drop: Callable[[T], object]) -> None:
         self._idle_s = idle_s
-        self._on_drop = on_drop
+        # A method of the owner forms a cycle, which without a watch would keep the files open until it is collected.
+        self._on_drop = None if idle_s is None else on_drop
         self._value: T | None = None
         self._is_used = self._is_watched = False
         self._mutex = threading.Lock()
@@ -49,7 +50,7 @@ class IdleFiles(Generic[T]):
                 self._is_used = False
                 return False
             value, self._value, self._is_watched = self._value, None, False
-        if value is not None:
+        if value is not None and self._on_drop is not None:
             self._on_drop(value)
         return True
 

@@ -20,6 +20,8 @@ def result_of(function: Callable[[], Any]) -> Any:
 
     The function must have no side effects: if it raises, it is called again in this process so that the caller receives
     the error. A process that has other threads does not fork, and calls the function itself.
+
+    The caller must have no database open that the function opens, because SQLite would reuse its lost descriptors.
     """
     if threading.active_count() > 1:
         return function()

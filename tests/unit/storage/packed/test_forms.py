@@ -2,6 +2,7 @@
 
 import shutil
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
@@ -154,6 +155,13 @@ def test_another_process_does_not_trust_a_head_that_a_power_failure_has_set_back
         reader.live(address("o"))
     assert body_of(start(), "o") == b"second"
     assert reader.live(address("o")).timestamp == ts(NOW + 1)
+
+
+def test_the_inspector_closes_its_files_at_once_so_that_the_drive_can_be_unmounted(engine, tmp_path):
+    store(engine, "o", b"body")
+    drive = shutil.copytree(tmp_path / "sda", tmp_path / "copy")
+    assert inspection.partitions(drive / "objects") and inspection.packed_records(drive, 0, address("o").hash_hex)
+    assert not [each for each in Path("/proc/self/fd").iterdir() if each.resolve().is_relative_to(drive)]
 
 
 def test_the_inspector_sees_packed_objects(engine, tmp_path):
