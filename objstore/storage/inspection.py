@@ -49,6 +49,11 @@ def partitions(top: Path) -> list[str]:
     return list({name for inspector in _INSPECTORS for name in inspector.partitions(top)})
 
 
+def estimated_partition_count(top: Path) -> int:
+    """Counts partitions() at a fraction of its cost, but may overlook the last five minutes of packed writes."""
+    return len({*_FILES.partitions(top), *_PACKED.estimated_partitions(top)})
+
+
 def estimated_bytes(top: Path, sampled: int, entries_max: int) -> int | None:
     """Estimates the space that a policy's objects occupy. Returns None if the drive cannot be read.
 

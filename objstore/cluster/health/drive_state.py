@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore.cluster.health.rules import DriveSnapshot
-from objstore.cluster.local.drive_contents import partitions_in
+from objstore.cluster.local.drive_contents import partition_count
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.core.policy import FILE_ENGINE
@@ -23,8 +23,11 @@ PENDING_COUNTED = 20_000
 """Maximum number of async pendings counted on a drive. A larger number is reported as "at least" this many."""
 
 
-def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
-    """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field."""
+def inspect_drive(node: str, path: Path, mount_check: bool, *, may_estimate: bool = False) -> DriveSnapshot:
+    """Inspects the drive at `path`. Errors are not raised, but returned in the `problem` field.
+
+    may_estimate: Whether the number of partitions may overlook recent writes, which makes the call faster.
+    """
     if not path.is_dir():
         where = os.readlink(path) if os.path.islink(path) else os.path.normpath(path)
         return DriveSnapshot(node, path.name, f"missing: {where} does not exist")
@@ -33,7 +36,7 @@ def inspect_drive(node: str, path: Path, mount_check: bool) -> DriveSnapshot:
     try:
         status, file_system = os.statvfs(path), os.stat(path).st_dev
         pending, is_bound_reached, oldest_s = count_async_pendings(path)
-        quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path)
+        quarantined_count, partitions = sum(quarantined(path).values()), _partitions(path, may_estimate)
     except OSError as error:
         return DriveSnapshot(node, path.name, f"unreadable: {error.strerror}")
     return DriveSnapshot(
@@ -90,10 +93,10 @@ def _pending_names(device: Path) -> Iterator[str]:
                     continue
 
 
-def _partitions(device: Path) -> int:
+def _partitions(device: Path, may_estimate: bool) -> int:
     """Counts the partitions of accounts, containers and the objects of every policy."""
     return sum(
-        len(partitions_in(device / top))
+        partition_count(device / top, may_estimate=may_estimate)
         for top in os.listdir(device)
         if top in ("accounts", "containers", "objects") or top.startswith("objects-")
     )

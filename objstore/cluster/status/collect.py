@@ -225,7 +225,7 @@ def _inspect_node(files: Sequence[ServerFile], cache: Path, rings: Rings, drive_
     failed, weights = failed_drives.read(cache), _weights(files, rings)
 
     def look(path: Path, mount_check: bool) -> DriveSnapshot:
-        fact = inspect_drive(node, path, mount_check)
+        fact = inspect_drive(node, path, mount_check, may_estimate=True)
         if not fact.problem and (problem := drive_problem(guards, path.name)):
             return DriveSnapshot(node, path.name, f"refused: {problem}")
         if not fact.problem and (problem := stranded_problem(path, files[0].swift_dir)):

@@ -13,17 +13,20 @@ from objstore.core.timestamp import Timestamp
 from objstore.runtime.disk.fs import Fs
 from objstore.storage.drive import PACKED, DriveDirectories
 from objstore.storage.engine import TIMESTAMP, data_headers
-from objstore.storage.packed.head import HEAD
+from objstore.storage.packed.head import HEAD, Head
+from objstore.storage.packed.index import Index, index_path
 from objstore.storage.packed.local_reader import ReadOnlyLog
 from objstore.storage.packed.records import ADDED, FIELDS, HEADER, HEADER_BYTES, ONLY, Record, decode, placed
 from objstore.storage.packed.rows import OFFSET_BITS, OFFSET_MASK, entries_of
-from objstore.storage.packed.volumes import Descriptor, UnknownVersion, present_volumes, scan
+from objstore.storage.packed.volumes import Descriptor, UnknownVersion, present_volumes, read_manifest, scan
 from objstore.storage.replicas import DamagedObject
 from objstore.storage.resolve import DATA, DURABLE, resolve
 from objstore.storage.stored_file import COPY_SUFFIX, PackedRecord, StoredFile
 
 _COPY_BYTES_MAX = 16 << 20
 _BLOCK_BYTES = 512
+_REPLAYED_BYTES_MAX = 128 << 10
+_TAIL_SAMPLE_RECORDS = 200
 _SAMPLED_RECORDS_MAX = 1000
 """The number of records of each volume that a sample may look at."""
 
@@ -34,6 +37,15 @@ class PackedInspector:
     def partitions(self, top: Path) -> list[str]:
         directory = str(top / PACKED)
         return list(_partitions(directory, Fs().content(f"{directory}/{HEAD}"))) if os.path.lexists(directory) else []
+
+    def estimated_partitions(self, top: Path) -> list[str]:
+        """Works like partitions(), but reads only a few records of a long tail."""
+        directory = str(top / PACKED)
+        head = Head.decode(Fs().content(f"{directory}/{HEAD}") or b"") if os.path.lexists(directory) else None
+        if head is not None and not head.is_rebuilding and head.end - head.checkpoint > _REPLAYED_BYTES_MAX:
+            with suppress(OSError, KeyError, UnknownVersion):  # partitions() explains what is wrong.
+                return list(map(str, _sampled_partitions(directory, head)))
+        return self.partitions(top)
 
     def estimated_bytes(self, top: Path, sampled: int, entries_max: int) -> int | None:
         try:
@@ -98,6 +110,18 @@ def _partitions(directory: str, head: bytes | None) -> tuple[str, ...]:
     """The head is part of the cache's key, so that status costs nothing while a drive is idle."""
     view = ReadOnlyLog(Fs(), directory).view()
     return () if view is None else tuple(map(str, view.partitions(view.index.progress().power)))
+
+
+def _sampled_partitions(directory: str, head: Head) -> set[int]:
+    """Returns the partitions of the index, and those of the tail's first records in the last volume."""
+    index = Index.open(index_path(directory, head.epoch))
+    power = index.progress().power
+    volume = (read_manifest(Fs(), directory) or {})[head.end >> OFFSET_BITS]
+    file = Descriptor(os.open(f"{directory}/{volume.name}", os.O_RDONLY))
+    start = max(head.checkpoint, volume.number << OFFSET_BITS) & OFFSET_MASK
+    records = islice(scan(file.fd, volume.salt, start, head.end & OFFSET_MASK), _TAIL_SAMPLE_RECORDS)
+    keys = (key for _, _, kind, key, *_ in records if kind in (ONLY, ADDED))
+    return index.partitions(power) | {int.from_bytes(key[:4]) >> 32 - power for key in keys}
 
 
 def _intact_records(drive: Path, top: str) -> Iterator[tuple[Path, bytes, str, Record]]:

@@ -11,6 +11,7 @@ from objstore.storage import inspection
 from objstore.storage.engine import Absent
 from objstore.storage.packed.local_reader import PackedReader
 from objstore.storage.packed.records import BODY_BYTES_MAX
+from objstore.storage.packed.tail import LogTail
 from tests.support.drive_objects import DriveObjects
 from tests.support.objects import directory_of, make_address, make_disk_engine, make_packed_engine, put, ts
 from tests.support.packed import LARGE, NOW, address, body_of, convert, log_directory, maintain, remove_index, store
@@ -162,6 +163,23 @@ def test_the_inspector_closes_its_files_at_once_so_that_the_drive_can_be_unmount
     drive = shutil.copytree(tmp_path / "sda", tmp_path / "copy")
     assert inspection.partitions(drive / "objects") and inspection.packed_records(drive, 0, address("o").hash_hex)
     assert not [each for each in Path("/proc/self/fd").iterdir() if each.resolve().is_relative_to(drive)]
+
+
+def test_status_counts_partitions_without_replaying_a_long_tail(tmp_path, monkeypatch):
+    engine, top = make_packed_engine(tmp_path, power=10), tmp_path / "sda" / "objects"
+
+    def add(names):
+        for name in names:
+            partition = str(int(address(name).hash_hex[:8], 16) >> 22)
+            put(engine, make_address(str(name), partition=partition), bytes(4096))
+
+    add(range(20))
+    assert inspection.estimated_partition_count(top) == len(inspection.partitions(top)) > 10
+    add(range(20, 600))
+    with monkeypatch.context() as patch:
+        patch.delattr(LogTail, "add")
+        estimate = inspection.estimated_partition_count(top)
+    assert 100 < estimate < len(inspection.partitions(top))
 
 
 def test_the_inspector_sees_packed_objects(engine, tmp_path):
