@@ -10,13 +10,13 @@ import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
 
 from tests.clients.swift_peer import START_S
 from tests.clients.tools import ToolsMissing, python_with
-from tests.replay.client import wait_for_port
-from tests.support.cluster import Cluster
+from tests.support.cluster import Cluster, until
 from tests.support.ports import PortBlock
 
 PROXY = """\
@@ -86,11 +86,7 @@ class SwiftPrograms:
                 child = stack.enter_context(self._start(program, [f"/etc/swift/{conf}.conf", "-v"], log.fileno()))
                 stack.callback(child.terminate)
             for _, _, port in servers:
-                wait_for_port(("127.0.0.1", port), START_S)
-                # Swift listens before it has loaded its application, which takes seconds on a busy machine.
-                with closing(HTTPConnection("127.0.0.1", port, timeout=START_S)) as connection:
-                    connection.request("OPTIONS", "/")
-                    connection.getresponse().read()
+                until(partial(_responds, port), f"Swift responds on port {port}", START_S)
             yield
 
     def _start(self, program: str, arguments: Sequence[object], output: int) -> subprocess.Popen[str]:
@@ -103,3 +99,14 @@ class SwiftPrograms:
             text=True,
             env=os.environ | {"PYTHONWARNINGS": "ignore"},
         )
+
+
+def _responds(port: int) -> bool:
+    """An open port is not enough, because a server that is starting may reset the connection."""
+    with closing(HTTPConnection("127.0.0.1", port, timeout=START_S)) as connection:
+        try:
+            connection.request("OPTIONS", "/")
+            connection.getresponse().read()
+        except ConnectionError:
+            return False
+    return True
