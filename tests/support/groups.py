@@ -23,7 +23,16 @@ LARGE = ("apis", "clients", "browser")
 """The groups whose long tests store gigabytes."""
 SPLIT = ("cluster", "generated", "clients")
 """With their long tests, these groups would outlast the others by far, so each of their files becomes a group."""
-SLOWEST_FILES = ("test_sim", "test_environments", "test_upgrade", "test_soak", "test_policies")
+SLOWEST_FILES = (
+    "test_sim",
+    "test_environments",
+    "test_upgrade",
+    "test_soak",
+    "test_policies",
+    "test_swift_sharder",
+    "test_s3_clients",
+    "test_containers",
+)
 
 
 def rows(has_long_tests):
