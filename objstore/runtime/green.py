@@ -309,6 +309,9 @@ def on_readable(fd: int, callback: Callable[[], None]) -> Callable[[], None]:
     """
 
     def call(_: object) -> None:
+        # eventlet collects the listeners of all events first, and still calls one that an earlier listener has removed.
+        if hub.listeners[READ].get(fd) is not listener:
+            return
         # The hub drops a listener that raises, after which events on this descriptor would be lost.
         try:
             callback()

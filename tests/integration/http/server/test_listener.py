@@ -5,6 +5,7 @@ import errno
 import gc
 import io
 import os
+import socket
 import tempfile
 import weakref
 
@@ -683,6 +684,25 @@ def test_drain_serves_a_first_request_that_arrives_while_the_server_is_busy_unti
         wait_until(lambda: len(running.server.parked) == 1)
         busy.send(b"x")
         assert fresh.read_to_end().startswith(b"HTTP/1.1 200 OK")
+
+
+def test_a_connection_that_arrives_together_with_the_stop_signal_is_not_accepted_after_the_drain():
+    def stop(server, signals):
+        green.wait_readable(signals.fileno(), 60)
+        server.drain(5)
+        return server.connection_count
+
+    with contextlib.ExitStack() as stack:
+        for _ in range(20):  # The hub handles simultaneous events in an arbitrary order.
+            running = stack.enter_context(running_server(answering()))
+            signals, supervisor = map(stack.enter_context, socket.socketpair())
+            stopper = green.spawn(stop, running.server, signals)
+            green.sleep(0)
+            with socket.create_connection(("127.0.0.1", running.port)):
+                supervisor.send(b"x")
+                awaited = stopper.join()
+                green.sleep(0)
+                assert running.server.connection_count <= awaited
 
 
 def test_a_drained_server_releases_its_application():
