@@ -68,8 +68,8 @@ def test_rights_are_taken_away_and_the_group_for_lists_stays(operator, cluster):
     operator.sees(f"objstore user groups {cluster.directory.root} {name} --group friends")
     operator.presses("Change")
     operator.sees("ACLs only")
-    _, output, _ = cluster.objstore("user", "list", cluster.directory.root)
-    assert f"{name}  friends\n" in output
+    # The rows of other users may show the same text before the change has been saved.
+    until(lambda: f"{name}  friends\n" in cluster.objstore("user", "list", cluster.directory.root)[1], "it is saved")
 
 
 @pytest.mark.long
