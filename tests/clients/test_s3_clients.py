@@ -13,7 +13,7 @@ from tests.clients.drivers import ADMIN, Command, finish
 from tests.clients.tools import python_with
 from tests.support.cluster import Cluster, until
 from tests.support.packages import programs
-from tests.support.tiers import sized
+from tests.support.tiers import campaign_only, sized
 
 pytestmark = pytest.mark.cluster
 HERE = os.path.dirname(__file__)
@@ -186,7 +186,9 @@ def roomy(tmp_path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", [s3.Aws, s3.Boto3, s3.Rclone], ids=lambda kind: kind.name)
+@pytest.mark.parametrize(
+    "kind", [s3.Aws, pytest.param(s3.Boto3, marks=campaign_only()), s3.Rclone], ids=lambda kind: kind.name
+)
 def test_many_files_and_a_large_one_with_a_node_killed_in_mid_transfer(roomy, kind):
     source, back, bucket = roomy / "source", roomy / "back", "killed"
     count = material.standard_library(source, MANY_FILES)

@@ -57,7 +57,7 @@ def image_of(kind, path):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", ["ext4", "xfs", pytest.param("tmpfs", marks=campaign_only())])
+@pytest.mark.parametrize("kind", ["xfs", *(pytest.param(kind, marks=campaign_only()) for kind in ("ext4", "tmpfs"))])
 def test_the_engine_keeps_its_contract(mounted, kind):
     if os.geteuid() != 0:
         pytest.skip("only root may mount file systems: run this as root")

@@ -45,7 +45,7 @@ def test_no_erasure_coded_object_is_lost_while_clients_and_faults_meet(tmp_path,
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("engine", ["packed", "files"])
+@pytest.mark.parametrize("engine", ["packed", pytest.param("files", marks=campaign_only())])
 def test_no_read_of_an_erasure_coded_object_misses_an_acknowledged_write(tmp_path, engine):
     if reason := why_not():
         pytest.skip(reason)

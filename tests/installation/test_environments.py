@@ -35,6 +35,7 @@ def test_the_newest_packages_that_pyproject_allows_pass_on_the_newest_python(tmp
     quick_tests_pass(checkout, installed[max(installed)])
 
 
+@campaign_only()
 def test_the_lowest_packages_that_pyproject_allows_pass(tmp_path):
     checkout = copy_to(tmp_path / "checkout")
     run("./bin/lock", "--upgrade", "--resolution", "lowest-direct", cwd=checkout, timeout_s=LOCK_S)

@@ -332,9 +332,9 @@ def test_an_object_that_a_read_has_rolled_forward_still_expires():
 
 
 @pytest.mark.long
-def test_erasure_coded_objects_survive_every_mix_on_both_engines():
+def test_erasure_coded_objects_survive_every_mix():
     batch = sized(1, campaign=4)
-    count = len(campaign.MIXES) * len(campaign.ENGINES) * batch
+    count = len(campaign.MIXES) * sized(1, campaign=len(campaign.ENGINES)) * batch
     command = [sys.executable, "-m", "tests.sim.campaign", "--seeds", str(count), "--batch", str(batch), "--jobs", "2"]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S)
     assert found.returncode == 0 and f"{count} seeds, 0 failed" in found.stdout, found.stdout + found.stderr

@@ -32,6 +32,8 @@ SLOWEST_FILES = (
     "test_swift_sharder",
     "test_s3_clients",
     "test_containers",
+    "test_swift_erasure",
+    "test_pip",
 )
 
 
