@@ -68,8 +68,12 @@ def banner(
     if buckets:
         yield f"  buckets    {_bucket_names(buckets, is_pending=directory.buckets_pending.exists())}"
     with suppress(OSError, RingFileError):
-        if load(directory.etc / "object.ring.gz").replica_count == 1:
+        ring = load(directory.etc / "object.ring.gz")
+        drives = sum(device is not None for device in ring.devices)
+        if ring.replica_count == 1:
             yield "  replicas   1, so a failed drive loses its data"
+        elif drives < ring.replica_count:
+            yield f"  replicas   {drives} of {ring.replica_count:g} until you add drives, because each drive holds one"
     if user is None:
         return
     yield ""

@@ -27,6 +27,14 @@ def test_clients_are_told_a_region_for_which_they_sign_links_by_version_4(settin
     assert region_for(S3Settings.from_pairs(settings)[0]) == expected
 
 
+@pytest.mark.parametrize(("replicas", "expected"), [(1, "1, so a failed drive"), (2, ""), (9, "2 of 9 until you add")])
+def test_a_lack_of_replicas_is_reported(tmp_path, replicas, expected):
+    assert objstore("init", tmp_path, "--nodes", 2, "--replicas", replicas, "--port", 0, "--part-power", 2)[0] == 0
+    lines = banner(ClusterDirectory(tmp_path), {}, shows_key=False, is_detached=True)
+    found = [line for line in lines if line.startswith(f"  replicas   {expected}")]
+    assert len(found) == bool(expected)
+
+
 @pytest.fixture
 def directory(tmp_path):
     code, _, error = objstore("init", tmp_path / "c", "--nodes", 1, "--replicas", 1, "--port", 0, "--part-power", 4)
