@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple, TypeVar
 
 from objstore.core.timestamp import Timestamp
@@ -34,6 +35,8 @@ from objstore.storage.replicas import DamagedObject, NameMismatch, OpenReplica, 
 from objstore.storage.resolve import LiveSet, resolve
 from objstore.wire.fragments import Fragment
 
+_ATTEMPTS = MAX_LISTINGS * 2
+
 T = TypeVar("T")
 Read = Callable[[bytes, bytes, int, int], Record]
 """Reads a record, given its key, name, position and size."""
@@ -45,6 +48,7 @@ class ObjectParts(NamedTuple):
     row: The object's records (rows.py).
     files: The sorted names in the object's hash directory, which is `directory`.
     read: Is None if the drive has no log.
+    may_have_moved: Tells whether files may have been packed since, and perhaps unpacked again under the same names.
     """
 
     fs: Fs
@@ -53,6 +57,7 @@ class ObjectParts(NamedTuple):
     read: Read | None
     directory: str
     files: tuple[str, ...]
+    may_have_moved: Callable[[], bool] | None = None
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -161,18 +166,27 @@ def look_up(fs: Fs, view: Callable[[], LogView | None], key: bytes, directory: s
     """Returns the parts of an object, without a lock. view() returns a current view of the log.
 
     An object that changes its form gains the new one before it loses the old. Listing the files before the log is read
-    cannot miss a move into the log, and listing them afterwards cannot miss a move out of it. An object that
-    seems absent may have moved out and back in meanwhile, so the log is consulted once more.
+    cannot miss a move into the log, and listing them afterwards cannot miss a move out of it. Repeated moves can
+    evade any number of reads, so an object is absent only if it has had no new record during the second listing.
     """
-    files = file_names(directory)
-    current = view()
-    row = b"" if current is None else current.row(key)
-    if files or not _is_whole(row):
+    for _ in range(_ATTEMPTS):
+        files = file_names(directory)
+        current = view()
+        end = 0 if current is None else current.tail.end
+        row, read = (b"", None) if current is None else (current.row(key), current.read)
+        if not files and _is_whole(row):
+            return ObjectParts(fs, key, row, read, directory, files)
         later = file_names(directory)
         files = later if later == files else tuple(sorted({*files, *later}))
-        if not files and not row and current is not None and (again := view()) is not None and again.row(key):
-            return look_up(fs, view, key, directory)
-    return ObjectParts(fs, key, row, None if current is None else current.read, directory, files)
+        may_have_moved = partial(_may_have_moved, view, current, key, end)
+        parts = ObjectParts(fs, key, row, read, directory, files, may_have_moved)
+        if base_timestamp(parts) is not None or not may_have_moved():
+            return parts
+    raise BlockingIOError(f"{directory}: the object changes faster than it can be read")
+
+
+def _may_have_moved(view: Callable[[], LogView | None], seen: LogView | None, key: bytes, end: int) -> bool:
+    return view() is not seen or (seen is not None and seen.tail.may_have_changed(key, end))
 
 
 def _is_whole(row: bytes) -> bool:
@@ -185,12 +199,13 @@ def _is_whole(row: bytes) -> bool:
 def consistently(look: Callable[[], ObjectParts], use: Callable[[ObjectParts], T]) -> T:
     """Reads from an object's parts, and starts over if they change meanwhile. Raises DamagedObject."""
     parts = look()
-    for _ in range(MAX_LISTINGS * 2):
+    for _ in range(_ATTEMPTS):
         try:
             return use(parts)
         except (DamagedObject, BadMetadata, FileNotFoundError) as error:
             before, parts = parts, look()
-            if (parts.row, parts.files) == (before.row, before.files):
+            has_moved = before.may_have_moved is not None and before.may_have_moved()
+            if (parts.row, parts.files) == (before.row, before.files) and not has_moved:
                 raise DamagedObject(getattr(error, "reason", str(error))) from None
     raise BlockingIOError(f"{parts.directory}: the object changes faster than it can be read")
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from array import array
+from bisect import bisect
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -46,6 +47,7 @@ class LogTail:
         "rows",
         "replaced",
         "dead_bytes",
+        "_start",
         "_keys",
         "_positions",
         "_grouped",
@@ -54,7 +56,7 @@ class LogTail:
     )
 
     def __init__(self, start: int) -> None:
-        self.end = start
+        self._start = self.end = start
         self.size = 0
         self.rows: dict[bytes, bytes] = {}
         self.replaced: list[tuple[bytes, bytes, bytes]] = []
@@ -79,6 +81,10 @@ class LogTail:
     def is_overfull(self) -> bool:
         """Whether merges have failed for so long that the log must not grow until one succeeds."""
         return len(self._keys) >= _OVERFULL * RECORDS_MAX or self.size >= _OVERFULL * BYTES_MAX
+
+    def may_have_changed(self, key: bytes, position: int) -> bool:
+        """Returns False if the log is known to have no record for a key after a position."""
+        return position < self._start or key in self._keys[bisect(self._positions, position) :]
 
     def frozen(self) -> LogTail:
         """Returns a copy of what a merge needs, which later records do not change."""

@@ -128,24 +128,45 @@ def test_readers_never_miss_an_acknowledged_write_during_compaction_and_conversi
         assert [each.result() for each in background] == [None] * 3
 
 
-def test_a_read_finds_an_object_that_leaves_the_log_and_returns_during_the_lookup(start, monkeypatch):
+@pytest.mark.parametrize("merges", [False, True])
+@pytest.mark.parametrize("count", range(1, 8))
+def test_a_read_finds_an_object_that_changes_its_form_at_every_step_of_the_lookup(start, monkeypatch, count, merges):
     writing, reading = start(), start()
-    store(writing, 0, b"first", NOW)
-    list_files = objects.file_names
-    # The first listing is followed by a large PUT, and the second one is preceded by a small PUT.
-    writes = [(False, LARGE, NOW + 1), (True, b"last", NOW + 2)]
+    store(writing, 0, b"small", NOW)
+    list_files, versions = objects.file_names, list(range(1, count + 1))
+
+    def overwrite(body):
+        if versions and body_of(writing, 0) != body:
+            store(writing, 0, body, NOW + versions.pop(0))
+            if merges:
+                writing.drive("sda", 0).log.seal()
 
     def interleaved(directory):
-        if not writes:
-            return list_files(directory)
-        (is_first, body, at), found = writes.pop(0), list_files(directory)
         with monkeypatch.context() as patch:
             patch.setattr(objects, "file_names", list_files)
-            store(writing, 0, body, at)
-        return list_files(directory) if is_first else found
+            overwrite(b"small")
+            found = list_files(directory)
+            overwrite(LARGE)
+        return found
 
     monkeypatch.setattr(objects, "file_names", interleaved)
-    assert body_of(reading, 0) == b"last"
+    assert body_of(reading, 0) == (LARGE if count % 2 else b"small")
+
+
+def test_a_file_that_is_packed_and_unpacked_during_a_read_is_not_taken_for_damage(start):
+    packing, unpacking, attempts = start(), start(is_packing=False), iter([True, False])
+    store(packing, 0, b"body")
+    convert(unpacking)
+
+    def read(parts):
+        if next(attempts):
+            convert(packing)
+        try:
+            return parts.metadata(parts.names[0])[0]
+        finally:
+            convert(unpacking)
+
+    assert objects.consistently(lambda: packing.drive("sda", 0).look(address(0)), read) == address(0).name
 
 
 def test_the_expected_objects_of_a_batch_are_looked_up_together(engine, monkeypatch):
