@@ -18,6 +18,8 @@ from objstore.proxy.nodes.order import ReadCandidates, Timings
 from objstore.proxy.read.plan import ReadPlan, ReplicaResponse
 from objstore.ring.model import ReplicaLocation
 from objstore.runtime import green
+from objstore.wire.consistency.times import timestamp_in
+from objstore.wire.object_read import CHANGED
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +140,7 @@ class FirstResponseRead:
             self.plan.fail(is_handoff)
             self._let_go(exchange)
             return
-        self.heads.setdefault(head.status, head.headers)
+        self._keep_head(head.status, head.headers)
         if is_alone and self.plan.accept(head.status, is_handoff):
             self.winner = exchange
         elif self.plan.consider(ReplicaResponse.of(head.status, head.headers, is_handoff)):
@@ -149,6 +151,12 @@ class FirstResponseRead:
             if self.plan.best is None:
                 self._let_go(self.winner)
                 self.winner = None
+
+    def _keep_head(self, status: int, headers: dict[str, str]) -> None:
+        """Keeps the first headers of each status, except that a 404 keeps those of the newest tombstone."""
+        kept = self.heads.setdefault(status, headers)
+        if status == HTTPStatus.NOT_FOUND and timestamp_in(headers, CHANGED) > timestamp_in(kept, CHANGED):
+            self.heads[status] = headers
 
     def _let_go(self, exchange: BackendExchange | None) -> None:
         if exchange is not None and exchange.head is not None:

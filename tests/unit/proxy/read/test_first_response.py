@@ -99,6 +99,14 @@ def test_a_handoff_serves_what_primaries_lack(peers):
     assert read_with(peers).winner.node == HANDOFFS[1]
 
 
+@pytest.mark.parametrize("newest", range(3))
+def test_a_404_has_the_headers_of_the_newest_tombstone(peers, newest):
+    peers.otherwise(Says(404))
+    peers.on(PRIMARIES[newest - 1], Says(404, {"x-backend-timestamp": OLD}))
+    peers.on(PRIMARIES[newest], Says(404, {"x-backend-timestamp": NEW}))
+    assert read_with(peers).heads[404]["x-backend-timestamp"] == NEW
+
+
 def test_missing_everywhere_is_404(peers):
     peers.otherwise(Says(404))
     assert read_with(peers).status == 404
