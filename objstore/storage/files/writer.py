@@ -42,7 +42,7 @@ from objstore.storage.files.metadata import Metadata
 from objstore.storage.files.reader import live_in
 from objstore.storage.promises import BootTime, Promise, WriteAdmission
 from objstore.storage.reclaim import CleaningRules
-from objstore.storage.resolve import data_name, overflow_name, overflow_owner
+from objstore.storage.resolve import data_name, overflow_name, overflow_owner, resolve
 from objstore.wire.consistency.promise import WriteOrder
 from objstore.wire.fragments import Fragment
 
@@ -137,14 +137,18 @@ class AnonymousFile:
         if not is_small:
             self.fs.sync(self.fd)
         self._link_under_lock(name, admission, (self.fd,) if is_small else ())
-        # The order does not matter: until all directories are durable, a crash loses only an unacknowledged write.
-        self.fs.sync_directories([self.directory, *dict.fromkeys(self._unsynced)])
-        if next_part_power is not None:
-            self._link_in_next_partition(name, blob, next_part_power, rules)
-        if not self.is_new_directory:
-            clean(self.fs, self.directory, rules)
-        if self._has_replaced:
-            self._drop_overflow_of_replaced(name, blob)
+        try:
+            # Any order will do: until all directories are durable, a crash loses only an unacknowledged write.
+            self.fs.sync_directories([self.directory, *dict.fromkeys(self._unsynced)])
+            if next_part_power is not None:
+                self._link_in_next_partition(name, blob, next_part_power, rules)
+            if not self.is_new_directory:
+                clean(self.fs, self.directory, rules)
+            if self._has_replaced:
+                self._drop_overflow_of_replaced(name, blob)
+        except FileNotFoundError:
+            if not self._is_replaced_by_record(name):
+                raise
 
     def close(self) -> None:
         if self.fd >= 0:
@@ -153,6 +157,11 @@ class AnonymousFile:
         if self._temporary is not None:
             self.fs.unlink(self._temporary)
             self._temporary = None
+
+    def _is_replaced_by_record(self, name: str) -> bool:
+        """Returns whether a durable packed record has made the file unnecessary. Its writer removes the directory."""
+        with self._other_records(self.address, False) as others:
+            return name in others or name in resolve([*others, name]).obsolete
 
     def _write_overflow(self, owner: str, blob: bytes) -> None:
         """Writes the overflow file, which is linked and durable before its owner is.

@@ -1,7 +1,7 @@
 """An object may be packed, in files, or move between the two, and replicas agree whatever its form."""
 
 import shutil
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 import pytest
@@ -156,6 +156,29 @@ def test_another_process_does_not_trust_a_head_that_a_power_failure_has_set_back
         reader.live(address("o"))
     assert body_of(start(), "o") == b"second"
     assert reader.live(address("o")).timestamp == ts(NOW + 1)
+
+
+@pytest.mark.parametrize("cause", ["overwritten", "deleted", "lost"])
+def test_a_large_put_whose_directory_disappears_succeeds_only_if_a_record_has_replaced_it(start, monkeypatch, cause):
+    engine, other = start(), start()
+    store(engine, "o", b"old", NOW)
+    sync, directory = engine.fs.sync_directories, engine.drive("sda", 0).look(address("o")).directory
+
+    def interleaved(paths):
+        if directory in paths:
+            monkeypatch.undo()
+            if cause == "overwritten":
+                store(other, "o", b"new", NOW + 2)
+            elif cause == "deleted":
+                other.delete(address("o"), ts(NOW + 2))
+            else:
+                shutil.rmtree(directory)
+        sync(paths)
+
+    monkeypatch.setattr(engine.fs, "sync_directories", interleaved)
+    with pytest.raises(FileNotFoundError) if cause == "lost" else nullcontext():
+        store(engine, "o", LARGE, NOW + 1)
+    assert body_of(engine, "o") == {"overwritten": b"new", "deleted": None, "lost": b"old"}[cause]
 
 
 def test_the_inspector_closes_its_files_at_once_so_that_the_drive_can_be_unmounted(engine, tmp_path):
