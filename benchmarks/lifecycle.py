@@ -11,7 +11,6 @@ scan merges two listings. The budget is 20 CPU-seconds for 1,000,000 objects.
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import sqlite3
 import subprocess
@@ -27,6 +26,7 @@ from benchmarks.cpu import by_role
 from objstore.core.names import quoted
 from objstore.core.timestamp import Timestamp
 from objstore.core.version_names import follow_up_timestamp, version_name, versions_container
+from objstore.daemon import recon
 from tests.s3.client import Client
 from tests.s3.signing import Signer
 from tests.support.cluster import Cluster
@@ -99,7 +99,7 @@ def _link(container: str, name: str, at: Timestamp) -> str:
 
 
 def _report(folder: Path) -> dict[str, object]:
-    found = [json.loads(path.read_text()).get("container-lifecycle", {}) for path in folder.rglob("daemons.recon")]
+    found = [recon.read(path).get("container-lifecycle", {}) for path in folder.rglob("daemons.recon")]
     return next((each for each in found if each), {})
 
 

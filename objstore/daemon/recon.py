@@ -6,6 +6,7 @@
 A merge replaces the keys that it names and keeps the others. The value {} removes a key. Writers in several processes,
 including Swift's daemons, serialize through flock on the file itself. A reader never sees a partial file, because each
 new version is renamed into place. The files are not synced, because the next pass rewrites them after a crash.
+A file is empty while its first writer holds the lock.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """The processes of a new cluster with several nodes: one for each node's servers, and one for all daemons."""
 
-import json
 import os
 
 import pytest
 
 from objstore.cluster.status.report import cluster_status
+from objstore.daemon import recon
 from objstore.runtime.process import control
 from tests.support.cluster import Cluster, is_alive, objstore, until
 
@@ -32,7 +32,7 @@ def started_by(cluster, node):
 
 def updater_pid(cluster, node):
     path = cluster.directory.cache(node) / "daemons.recon"
-    return json.loads(path.read_text()).get("object-updater", {}).get("pid") if path.exists() else None
+    return recon.read(path).get("object-updater", {}).get("pid")
 
 
 def test_a_node_is_stopped_and_started_with_its_daemons(cluster):

@@ -1,6 +1,5 @@
 """A cluster of real processes works on the memory engine, so nothing outside the file engine depends on its layout."""
 
-import json
 import subprocess
 import sys
 from pathlib import Path
@@ -8,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from objstore.config.cluster import load_cluster
+from objstore.daemon import recon
 from objstore.ring.formats.ring_file import load
 from tests.support.cluster import Cluster, until
 from tests.support.healing import asked
@@ -31,7 +31,7 @@ def statuses(cluster, name):
 
 def audited_count(cluster, node):
     file = cluster.directory.root / "cache" / node / "object.recon"
-    report = json.loads(file.read_text()) if file.exists() else {}
+    report = recon.read(file)
     return report.get("object_auditor_stats_ALL", {}).get("passes")
 
 
