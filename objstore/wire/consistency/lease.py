@@ -17,6 +17,7 @@ stored the change share a server, so no lease is missed.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import ceil
 
 LESSEE, LEASED = "x-backend-objstore-holder", "x-objstore-leased"
 LEASE_S, ABSENT_S = 1.0, 0.1
@@ -28,8 +29,8 @@ def lessee_of(text: str | None) -> int | None:
 
 
 def leased(seconds: float) -> dict[str, str]:
-    """Returns the response header that reports the remaining time of the leases."""
-    return {LEASED: f"{seconds:.3f}"} if seconds > 0 else {}
+    """Returns the response header that reports the remaining time of the leases, rounded up."""
+    return {LEASED: f"{ceil(seconds * 1000) / 1000:.3f}"} if seconds > 0 else {}
 
 
 def seconds_leased(headers: Mapping[str, str]) -> float:
