@@ -150,7 +150,9 @@ def test_a_read_finds_an_object_that_changes_its_form_at_every_step_of_the_looku
         return found
 
     monkeypatch.setattr(objects, "file_names", interleaved)
-    assert body_of(reading, 0) == (LARGE if count % 2 else b"small")
+    with reading.open(address(0)) as stored:
+        assert stored.timestamp == ts(NOW + count)
+        assert stored.body.pread(stored.size, 0) == (LARGE if count % 2 else b"small")
 
 
 def test_a_file_that_is_packed_and_unpacked_during_a_read_is_not_taken_for_damage(start):
