@@ -97,7 +97,10 @@ def main(
         return _usage(argv, terminal)
     if " ".join(argv[:2]) in _SUBCOMMANDS:
         argv[:2] = [" ".join(argv[:2])]
-    command = load(_module_of(argv[0]))
+    try:
+        command = load(_module_of(argv[0]))
+    except KeyboardInterrupt:
+        return INTERRUPTED
     parser = argparse.ArgumentParser(
         prog=f"objstore {argv[0]}",
         description=(COMMANDS | _SUBCOMMANDS)[argv[0]],

@@ -1,11 +1,12 @@
 """cli/terminal.py: input that is typed, or piped from a file or another system."""
 
+import importlib
 import io
 
 import pytest
 
-from objstore.cli.main import run_command
-from objstore.cli.terminal import USAGE, Terminal, decode_input, read_confirmation
+from objstore.cli.main import main, run_command
+from objstore.cli.terminal import INTERRUPTED, USAGE, Terminal, decode_input, read_confirmation
 
 LINES = "yes\nZoë\n"
 ENCODED = {
@@ -35,3 +36,11 @@ def test_another_encoding_ends_a_command_with_a_line_that_names_it(data, said, e
     terminal = Terminal(io.StringIO(), io.StringIO(), {})
     assert run_command(lambda: len(decode_input(stream(data, errors).read)), terminal) == USAGE
     assert terminal.stderr.getvalue() == f"objstore: {said}\n"
+
+
+def test_ctrl_c_while_a_command_is_imported_ends_it_without_a_traceback(monkeypatch):
+    def interrupt(name):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(importlib, "import_module", interrupt)
+    assert main(["status"], stdout=io.StringIO(), stderr=io.StringIO(), environ={}) == INTERRUPTED
