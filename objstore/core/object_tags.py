@@ -12,6 +12,8 @@ from itertools import count, takewhile
 from urllib.parse import parse_qsl
 
 TAGS_HEADER = "x-object-transient-sysmeta-s3-tags"
+CHANGED_TAGS = "objstore-changed-tags"
+"""The system metadata of a container in which a POST has changed the tags of an object."""
 
 HeaderLookup = Callable[[str], str | None]
 """Returns the value of a header, given its name in lower case."""

@@ -28,6 +28,8 @@ from objstore.object_layer.versions.original_time import imported_id
 
 _ATTEMPTS = 10
 """The maximum number of ids that one write tries while other requests change the object."""
+_MARGIN_S = 0.01
+"""The margin in the lead of a new id, which doubles with each attempt."""
 
 
 def new_id(key: KeyVersions, current: CurrentObject, *, is_marker: bool = False) -> tuple[Timestamp, Timestamp]:
@@ -49,28 +51,29 @@ def commit(
 
     Returns the final id, and the result of change_link(), or None if a concurrent PUT has replaced the version.
     """
-    clock, lead_s = key.store.clock, 0.0
-    for attempts_left in reversed(range(_ATTEMPTS)):
+    clock, started_s = key.store.clock, 0.0
+    for attempt in range(_ATTEMPTS):
         try:
             result = change_link(at)
             if isinstance(result, Refused):
                 raise result.as_error()
             if not isinstance(result, Overtaken):
                 return at, _checked(key, at, result)
-            if not attempts_left:
+            if attempt == _ATTEMPTS - 1:
                 break
             current = key.current()
             if keys.CONDITION not in key.environ and current.version is not None:
                 if current.version == at or (current.version > at and current.is_unconditional):
                     return at, None
-            # The id leads the clock by the duration of the last copy, so that faster writers cannot always win.
+            # The id leads the clock by more than the last attempt took, so that faster writers cannot always win.
+            lead_s = clock.monotonic() - started_s + _MARGIN_S * 2**attempt if attempt else 0.0
             started_s = clock.monotonic()
             later = store_again(at, key.store.next_id(max(current.stamp, at), lead_s))
         except OperationRefused:
             roll_back(key, at)
             raise
         roll_back(key, at)
-        at, lead_s = later, clock.monotonic() - started_s
+        at = later
     roll_back(key, at)
     raise contended()
 

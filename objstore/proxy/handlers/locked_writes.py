@@ -1,4 +1,4 @@
-"""The PUTs and POSTs of objects that may have a lock or an ACL.
+"""The PUTs and POSTs of objects that may have a lock, an ACL or changed tags.
 
 A POST replaces all of an object's metadata, except that each replica keeps its own lock, ACL and tags. A replica that
 had missed a change of these would keep the old values under the newest timestamp, where no repair finds them. Such a
@@ -16,6 +16,7 @@ from objstore.core.errors import ClocksUnavailable
 from objstore.core.http.headers import environ_key
 from objstore.core.info import ContainerInfo
 from objstore.core.object_lock import LOCK, LOCK_KEY, OFF, LockChange, LockRefused, check_lockable, lock_of
+from objstore.core.object_tags import CHANGED_TAGS, TAGS_HEADER
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import CONDITION, INFO, S3_REQUEST, Environ
 from objstore.http.wsgi.hooks import BeforeCommit
@@ -45,12 +46,15 @@ def put_refusal(environ: Environ, container: ContainerInfo) -> Response | None:
 
 
 def is_post_guarded(change: ObjectChange) -> bool:
-    """Returns whether the object's bucket has locks or object ACLs."""
+    """Returns whether the object's bucket has locks, object ACLs, or changed tags that the POST does not replace."""
     environ, (account, container, _), info = change.request.environ, change.names, change.container
     if info.holds_locks or not change.is_strictly_ordered:
         return info.holds_locks
     if (bucket := visible_container(container)) != container and INFO in environ:
         info = environ[INFO].container(environ, account, bucket)
+    tags = environ.get(environ_key(TAGS_HEADER))
+    if CHANGED_TAGS in info.sysmeta and (tags is None or isinstance(tags, _Carried)):
+        return True
     return OBJECT_ACLS in info.sysmeta or environ_key(OBJECT_ACL) in environ
 
 

@@ -1,7 +1,7 @@
-"""Records in a container's metadata that it has objects with their own ACLs, before the first one is written.
+"""Records in a container's metadata that it has object ACLs or changed tags, before the first such write.
 
-In other containers, authorization does not look for an object ACL when the container grants no access
-(authz/evaluation.py).
+Without the first flag, authorization does not look for an object ACL when the container grants no access
+(authz/evaluation.py). Without either, a POST need not read the object first (locked_writes.py).
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from objstore.authz.request_parser import visible_container
 from objstore.core.http.headers import environ_key, title
 from objstore.core.info import ContainerInfo
 from objstore.core.names import ClientPath
+from objstore.core.object_tags import CHANGED_TAGS, TAGS_HEADER
 from objstore.http.status import HTTPStatus, is_success
 from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.response import Response
@@ -22,29 +23,33 @@ from objstore.proxy.services import Services
 from objstore.proxy.write.update_targets import plan_without_targets
 
 _ACL_KEY = environ_key(OBJECT_ACL)
-_MARK = title(f"x-container-sysmeta-{OBJECT_ACLS}")
+_TAGS_KEY = environ_key(TAGS_HEADER)
 
 
 def mark_container(
     services: Services, infos: InfoCache, environ: Environ, path: ClientPath, info: ContainerInfo
 ) -> Response | None:
-    """Sets the flag, if necessary, before an authorized object write. Returns an error response if that fails.
+    """Sets a flag, if necessary, before an authorized object write. Returns an error response if that fails.
 
     info: The info of the object's container.
     """
-    if _ACL_KEY not in environ:
+    if _ACL_KEY in environ:
+        flag = OBJECT_ACLS
+    elif _TAGS_KEY in environ and environ["REQUEST_METHOD"] == "POST":
+        flag = CHANGED_TAGS
+    else:
         return None
     assert path.account is not None and path.container is not None
     account, container = path.account, visible_container(path.container)
     if container != path.container:
         info = infos.container(environ, account, container)
-    if OBJECT_ACLS in info.sysmeta:
+    if flag in info.sysmeta:
         return None
     place = services.container_place(account, container)
     headers = [
         ("Host", "localhost"),
         ("X-Timestamp", services.clock.now().internal),
-        (_MARK, "true"),
+        (title(f"x-container-sysmeta-{flag}"), "true"),
         *services.lessee_headers,
         *trace_headers(environ),
         ("Content-Length", "0"),

@@ -230,7 +230,7 @@ class ObjectChanges:
                 return self.unabortable_outcome(change, stamp, written, is_ordered=is_ordered and method == "POST")
             if change.is_tentative:
                 # The filter may count the write as overwritten, so listings must include the write that it met.
-                is_settled = self.is_successor_listed(change, stamp, written)
+                is_settled = self._has_met_only_posts(change, stamp) or self.is_successor_listed(change, stamp, written)
                 return failure(HTTPStatus.CONFLICT if is_settled else HTTPStatus.SERVICE_UNAVAILABLE)
             is_ordered = is_ordered or meets_every_majority(written, written.counted_replies)
             if attempt % 2 == 0:
@@ -246,6 +246,13 @@ class ObjectChanges:
             resolve,
             lambda written: written.counted_replies,
         )
+
+    def _has_met_only_posts(self, change: ObjectChange, stamp: Timestamp) -> bool:
+        """Returns whether the object's body is still older than a refused write, which therefore has no successor."""
+        request = BackendRequest("HEAD", change.place.path, plain_headers(self.headers(change)))
+        found = reader_of(self._services, change.place, change.is_replicated).head(request, is_newest=True)
+        times = ReplicaTimes.of(found.is_found, found.headers)
+        return found.is_found and times.data < stamp <= times.touched
 
     def unabortable_outcome(
         self, change: ObjectChange, stamp: Timestamp, written: ReplicatedWrite, *, is_ordered: bool = False

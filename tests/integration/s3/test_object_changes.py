@@ -157,6 +157,34 @@ def test_continuous_changes_of_tags_do_not_starve_an_upload(s3):
     assert (status, s3("GET", bucket, "k").body) == (200, b"new")
 
 
+@pytest.mark.parametrize("method", ["PUT", "DELETE"])
+def test_continuous_posts_of_the_swift_api_do_not_starve_a_versioned_write(s3, method):
+    bucket = versioned_bucket(s3)
+    path = f"/v1/AUTH_a/{bucket}/k"
+    s3("PUT", bucket, "k", body=b"old")
+
+    def post_before_each_change_of_the_link(environ):
+        if environ["REQUEST_METHOD"] == method and environ["PATH_INFO"] == path:
+            assert s3.swift.post(path, {"x-object-meta-a": "b"}).status == 202
+
+    s3.swift.faults.append(post_before_each_change_of_the_link)
+    status = s3(method, bucket, "k", body=b"new" if method == "PUT" else b"").status
+    s3.swift.faults.clear()
+    found = s3("GET", bucket, "k")
+    assert (status, found.body) == (200, b"new") if method == "PUT" else (status, found.status) == (204, 404)
+    assert s3("GET", bucket, query={"versions": ""}).body.count(b"<VersionId>") == 2
+
+
+@pytest.mark.parametrize("is_versioned", [False, True])
+def test_a_post_of_the_swift_api_carries_changed_tags_in_a_bucket_without_acls(s3, monkeypatch, is_versioned):
+    bucket, preserved = versioned_bucket(s3) if is_versioned else s3.bucket(), post._preserved_headers
+    s3("PUT", bucket, "k", headers={"x-amz-tagging": "old=tag"}, body=b"x")
+    assert s3("PUT", bucket, "k", query={"tagging": ""}, body=TAGS).status == 200
+    monkeypatch.setattr(post, "_preserved_headers", lambda *arguments: preserved(*arguments) | {TAGS_HEADER: "old=tag"})
+    assert s3.swift.post(f"/v1/AUTH_a/{bucket}/k", {"x-object-meta-a": "b"}).status == 202
+    assert b"scanned" in s3("GET", bucket, "k", query={"tagging": ""}).body
+
+
 @pytest.mark.parametrize("later", ["tags", "acl", "swift"])
 def test_a_post_carries_the_tags_and_the_acl_that_a_majority_has(s3, monkeypatch, later):
     """A replica that has missed a change would otherwise keep its old values under the newest timestamp."""
