@@ -132,6 +132,8 @@ def open_channels(s3):
 
 def use_objects(bucket):
     measure, request, put = bucket.measure, bucket.request, bucket.put
+    put("first")
+    request("PUT", "first", "tagging", body=TAGS)  # The first change of tags marks the bucket.
     put("first")  # The proxy takes its leases.
     old = measure("PutObject", put, "k")
     stored = measure("PutObject, overwrite", put, "k")
