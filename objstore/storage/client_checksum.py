@@ -1,6 +1,6 @@
 """The checksum that an S3 client supplied with a body, in the cases where it can verify one stored file. Pure.
 
-The metadata holds it as `crc64nvme=<base64>; type=FULL_OBJECT` (doc/decisions/0021-s3-facts.md). It is an independent
+The metadata holds it as `crc64nvme=<base64>; type=FULL_OBJECT` (doc/formats/objects.md). It is an independent
 check next to the ETag and the server's CRC32C.
 
 The checksum does not always describe the stored file. For a manifest it covers the segments, and for an encrypted body

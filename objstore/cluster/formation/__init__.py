@@ -9,5 +9,5 @@
     founding     the creation of the cluster by the first peer
     returning    the check of a node that already belongs to a cluster
 
-node/formation.py runs these steps before the servers start. Decision 33 in doc/decisions/ gives the reasons.
+node/formation.py runs these steps before the servers start. Decision 13 in doc/decisions/ gives the reasons.
 """

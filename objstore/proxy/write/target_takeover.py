@@ -8,7 +8,7 @@ Object servers that offer X-Objstore-Targets in their 100 Continue therefore get
 If a server fails after the footers, the others already have the object. One of them gets the PUT that repeated()
 builds: it finds the object with this timestamp, sends the rows and responds with 409.
 
-Servers without this offer get none of these requests. See doc/decisions/0005-proxy-data-path.md.
+Servers without this offer get none of these requests. See doc/decisions/0018-unreported-rows.md.
 """
 
 from __future__ import annotations
