@@ -24,10 +24,10 @@ def test_links_lead_to_files(page):
     assert not missing
 
 
-def test_links_to_sections_of_the_manual_lead_to_headings():
+def test_links_to_sections_lead_to_headings():
     headings = {
-        (page, re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-"))
-        for page in MANUAL
+        (page.resolve(), re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-"))
+        for page in PAGES
         for heading in re.findall(r"^#+ (.*)", page.read_text(), re.MULTILINE)
     }
     links = [
@@ -39,7 +39,7 @@ def test_links_to_sections_of_the_manual_lead_to_headings():
     assert not [
         f"{page.name}: {target.name}#{anchor}"
         for page, target, anchor in links
-        if target in MANUAL and (target, anchor) not in headings
+        if target.suffix == ".md" and (target, anchor) not in headings
     ]
 
 
