@@ -30,7 +30,7 @@ from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import cluster, drives, nodes, users
+from objstore.console.api import cluster, drives, event_targets, nodes, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -206,6 +206,10 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("POST", "/api/v1/settings"): settings_api.change,
     ("GET", "/api/v1/setting-differences"): settings_api.differences,
     ("POST", "/api/v1/encryption-keys"): settings_api.add_key,
+    ("GET", "/api/v1/event-targets"): event_targets.list_targets,
+    ("POST", "/api/v1/event-targets"): event_targets.add,
+    ("DELETE", "/api/v1/event-targets/NAME"): event_targets.remove,
+    ("POST", "/api/v1/event-tests"): event_targets.probe,
     ("GET", "/api/v1/users"): users.list_users,
     ("POST", "/api/v1/users"): users.create_user,
     ("PUT", "/api/v1/users/USER"): users.change_groups,

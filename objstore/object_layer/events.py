@@ -9,6 +9,8 @@ the visible object. Parts are addressed to a hidden container, and the moves of 
 
 A refused change withdraws its intent. If the outcome is unknown, the intent stays for the daemon to resolve
 (container/passes/notify/recovery.py).
+
+optional_events.py has the events of reads and for watchers.
 """
 
 from __future__ import annotations
@@ -16,18 +18,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from objstore.authz.check import denial
-from objstore.authz.evaluation import names_of
-from objstore.authz.policy.document import ROLE_MARK
-from objstore.authz.s3_acl import owner_of
-from objstore.core.encryption import ENCRYPTION, SSE_C, ObjectEncryption
 from objstore.core.events import rules
-from objstore.core.events.record import ObjectEvent, event_time
-from objstore.core.http.headers import environ_key
-from objstore.core.timestamp import InvalidTimestamp, Timestamp
-from objstore.core.version_names import VERSION_ID
+from objstore.core.events.record import ObjectEvent
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
@@ -36,16 +32,11 @@ from objstore.http.wsgi.hooks import BeforeCommit
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, response_for_error
 from objstore.http.wsgi.subrequest import SubResponse, call
-from objstore.object_layer.request import ObjectRequest, is_enabled
+from objstore.object_layer.event_details import change_name, event_of, is_done, of_change, size_in
+from objstore.object_layer.request import ObjectRequest
 from objstore.runtime.clock import Clock
-from objstore.wire.consistency.times import timestamp_in
 from objstore.wire.event_queue import QueuedEvent
-from objstore.wire.object_read import CHANGED
 
-_MULTIPART_ETAG = environ_key("x-object-sysmeta-s3api-etag")
-_SLO_ETAG, _SLO_SIZE = "x-object-sysmeta-slo-etag", "x-object-sysmeta-slo-size"
-_SWIFT_FORM = "FP"
-"""The source of the subrequests of the filter formpost."""
 _log = logging.getLogger("objstore.events")
 
 
@@ -55,17 +46,17 @@ def notified(
     read: Callable[[ObjectRequest], SubResponse],
     clock: Clock,
 ) -> SubResponse:
-    """Executes a PUT or DELETE, and queues its event if a rule of the bucket matches it. `read` executes a HEAD."""
-    name = _event_name(request)
+    """Executes a PUT or DELETE, and queues its event for each rule that matches it. `read` executes a HEAD."""
+    name = change_name(request)
     try:
-        rule = rules.matching_rule(request.info.sysmeta, name, request.path.obj or "")
+        matching = rules.matching_rules(request.info.sysmeta, name, request.path.obj or "")
     except ValueError as error:
         damaged = EventQueueError(f"The bucket's notification rules cannot be read ({error}). Set them again.")
         return request.respond(_refusal(damaged))
-    if rule is None:
-        return execute()
-    change = _NotifiedChange(request.environ, rule.target, _event_of(request, name, rule.id, clock.now()), clock)
-    return change.run(request, execute, read)
+    for rule in matching:
+        change = _NotifiedChange(request.environ, rule.target, event_of(request, name, rule.id, clock.now()), clock)
+        execute = partial(change.run, request, execute, read)
+    return execute()
 
 
 class _NotifiedChange:
@@ -93,17 +84,15 @@ class _NotifiedChange:
         elif denial(Request(dict(environ)), info.write_acl, info) is None and (refused := self._announce()):
             return call(refused, environ)
         response = execute()
-        if not self._is_done(response):
+        if not is_done(self._event, response):
             self._withdraw(response.status)
         elif not is_restore:
             size = self._event.size if body is None else body.size
-            return self._confirmed(response, self._outcome(response.headers, size, response.headers))
+            return self._confirmed(response, size, response.headers)
         else:
             head = read(request._replace(environ={**environ, "REQUEST_METHOD": "HEAD", keys.AUTHORIZE_OVERRIDE: True}))
             head.discard()
-            length = head.headers.get(_SLO_SIZE) or head.headers.get("content-length", "")
-            size = int(length) if head.is_success and length.isdigit() else None
-            return self._confirmed(response, self._outcome(response.headers, size, head.headers))
+            return self._confirmed(response, size_in(head), head.headers)
         return response
 
     def _announce(self) -> Response | None:
@@ -122,37 +111,15 @@ class _NotifiedChange:
         self._is_announced = True
         return None
 
-    def _is_done(self, response: SubResponse) -> bool:
-        if self._event.name in (rules.MARKER, rules.EXPIRED_MARKER) and response.status == HTTPStatus.NOT_FOUND:
-            return VERSION_ID.lower() in response.headers  # A delete marker is stored even if there was no object.
-        return response.is_success
-
     def _withdraw(self, status: int) -> None:
         """Removes the intent of a change that certainly had no effect. If that fails, the daemon removes it."""
         if self._intent is not None and status < HTTPStatus.INTERNAL_SERVER_ERROR:
             with suppress(EventQueueError):
                 self._queues.store(self._environ, [self._intent.removal(self._clock.now())])
 
-    def _outcome(self, headers: Mapping[str, str], size: int | None, stored: Mapping[str, str]) -> ObjectEvent:
-        """Returns the event, completed from the headers of the successful response. `stored` describes the object."""
-        event, now = self._event, self._clock.now()
-        at = timestamp_in(headers, CHANGED)
-        event = event._replace(
-            at=(at if at.is_set() else now).internal,
-            time=event_time(now),
-            version=event.version or headers.get(VERSION_ID.lower()),
-        )
-        if event.name not in rules.CREATED_EVENTS:
-            return event
-        event = event._replace(size=size, etag=event.etag or headers.get("etag", "").strip('"') or None)
-        # An ETag is a digest of the plaintext, with which anyone can confirm a guess of the content.
-        encryption = ObjectEncryption.load(stored.get(ENCRYPTION))
-        if encryption is not None and encryption.mode == SSE_C:
-            return event._replace(etag=None)
-        return event if encryption is None else self._queues.with_sealed_etag(event)
-
-    def _confirmed(self, response: SubResponse, event: ObjectEvent) -> SubResponse:
+    def _confirmed(self, response: SubResponse, size: int | None, stored: Mapping[str, str]) -> SubResponse:
         """Stores the event and returns the response, or else an error, so that the client repeats the request."""
+        event = of_change(self._queues, self._event, response.headers, size, stored, self._clock)
         try:
             entry = self._intent or self._queues.new_entry(self._environ, self._target, event)
             if entry is not None:
@@ -180,52 +147,6 @@ class _CountedBody:
         count: int = self._body.readinto(buffer)
         self.size += count
         return count
-
-
-def _event_name(request: ObjectRequest) -> str:
-    environ = request.environ
-    if environ["REQUEST_METHOD"] == "PUT":
-        if keys.S3_REQUEST in environ and "uploadId" in environ[keys.S3_REQUEST].query:
-            return rules.COMPLETE
-        if keys.COPY_SOURCE in environ or request.version_id:
-            return rules.COPY
-        is_form = keys.IS_FORM_UPLOAD in environ or environ.get(keys.SOURCE) == _SWIFT_FORM
-        return rules.POST if is_form else rules.PUT
-    # Only S3 stores delete markers while versioning is suspended.
-    has_markers = is_enabled(request.info) or (request.is_s3 and request.has_versions)
-    is_marker = has_markers and not request.version_id
-    if request.is_expiry:
-        return rules.EXPIRED_MARKER if is_marker else rules.EXPIRED
-    return rules.MARKER if is_marker else rules.DELETE
-
-
-def _event_of(request: ObjectRequest, name: str, rule: str, now: Timestamp) -> ObjectEvent:
-    """Returns the event as far as the request describes it."""
-    environ, path = request.environ, request.path
-    assert path.account is not None and path.container is not None and path.obj is not None
-    earliest = now
-    with suppress(InvalidTimestamp):  # The proxy refuses an invalid timestamp.
-        earliest = min(now, Timestamp.parse(environ.get("HTTP_X_TIMESTAMP") or now.internal))
-    event = ObjectEvent(name, path.account, path.container, path.obj, rule, earliest.internal, event_time(now))
-    event = event._replace(
-        request=environ.get(keys.TRANSACTION_ID, ""),
-        region=environ.get(keys.REGION) or event.region,
-        version=request.version_id or None,
-    )
-    if not request.is_expiry:
-        event = event._replace(principal=_principal(environ, path.account), address=environ.get("REMOTE_ADDR", ""))
-    if name not in rules.CREATED_EVENTS:
-        return event
-    length = environ.get(environ_key(_SLO_SIZE)) or environ.get("CONTENT_LENGTH") or ""
-    etag = environ.get(_MULTIPART_ETAG) or environ.get(environ_key(_SLO_ETAG))
-    return event._replace(size=int(length) if length.isdigit() else None, etag=etag)
-
-
-def _principal(environ: Environ, account: str) -> str:
-    """Returns account:user, account:role/name, or for a temporary URL the name of the account."""
-    names = names_of(environ, owner_of(account))
-    name = next((name for name in names if ":" in name), names[0] if names else "Anonymous")
-    return name.replace(ROLE_MARK, "role/", 1) if f":{ROLE_MARK}" in name else name
 
 
 def _refusal(error: EventQueueError) -> Response:

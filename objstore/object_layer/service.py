@@ -3,7 +3,7 @@
 A container's settings select the rules that a change passes, from the outside in:
 
     parts.py        releases the parts of the multipart object that it has replaced
-    events.py       queues its event
+    events.py       queues its event; optional_events.py sends it to watchers
     conditions.py   evaluates its conditions
     locks.py        gives a new version its lock
     versions/       keeps the old object as a version; so does legacy.py in a container with an archive
@@ -21,6 +21,7 @@ from objstore.authz.object_lock import lock_refusal
 from objstore.core.body_checksum import Checksum
 from objstore.core.errors import BadRequest
 from objstore.core.events.rules import NOTIFICATIONS
+from objstore.core.events.watchers import WATCHED
 from objstore.core.names import ClientPath
 from objstore.core.object_lock import LockRefused
 from objstore.core.uploads import BUCKET_FLAG, UPLOAD_ID
@@ -32,7 +33,7 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import SubResponse
-from objstore.object_layer import events, legacy, listings, locks
+from objstore.object_layer import events, legacy, listings, locks, optional_events
 from objstore.object_layer.conditions import conditional
 from objstore.object_layer.errors import OperationRefused, StoreUnavailable
 from objstore.object_layer.order import Order
@@ -66,6 +67,9 @@ class ObjectService:
 
     def get(self, request: ObjectRequest) -> SubResponse:
         """Executes a GET or a HEAD."""
+        sysmeta = request.info.sysmeta
+        if NOTIFICATIONS in sysmeta or WATCHED in sysmeta:
+            return optional_events.accessed(request, partial(self._read, request), self._store.clock)
         return self._run(request, locks.get, reads.get, _without_versions)
 
     def put(self, request: ObjectRequest) -> SubResponse:
@@ -81,6 +85,10 @@ class ObjectService:
         """Executes a lifecycle rule's DELETE. `order` is the tombstone's, unless a delete marker determines that."""
         self._store.apply_order(request.environ, order)
         return self.delete(request._replace(is_expiry=True))
+
+    def note_bucket_change(self, environ: Environ, bucket: ClientPath) -> None:
+        """Reports that a PUT has created a bucket, or that a DELETE has removed it."""
+        optional_events.note_bucket_change(environ, bucket, self._store.clock)
 
     def list_objects(self, request: ObjectRequest) -> SubResponse:
         """Executes the GET of a bucket."""
@@ -132,6 +140,10 @@ class ObjectService:
 
     # The rules of a container
 
+    def _read(self, request: ObjectRequest) -> SubResponse:
+        """Executes a GET or a HEAD without an event."""
+        return self._run(request, locks.get, reads.get, _without_versions)
+
     def _run(self, request: ObjectRequest, locked: Operation, versioned: Operation, archived: Operation) -> SubResponse:
         """Executes the operation that the container's settings select."""
         info = request.info
@@ -150,8 +162,10 @@ class ObjectService:
     def _change(self, request: ObjectRequest, execute: Callable[[], SubResponse]) -> SubResponse:
         """Executes a PUT or DELETE with its event, and then releases the parts of the object that it has replaced."""
         environ, path, info = request.environ, request.path, request.info
+        if WATCHED in info.sysmeta or optional_events.is_long_upload(environ):
+            execute = partial(optional_events.watched, request, execute, self._read, self._store.clock)
         if NOTIFICATIONS in info.sysmeta:
-            execute = partial(events.notified, request, execute, self.get, self._store.clock)
+            execute = partial(events.notified, request, execute, self._read, self._store.clock)
         if not info.sysmeta.get(BUCKET_FLAG) or (is_enabled(info) and not request.version_id):
             return execute()  # The bucket has had no uploads, or the old object remains as a version.
         # With versions or during a move, the write itself does not meet the object that it removes.
@@ -173,7 +187,7 @@ class ObjectService:
         """Returns the object or version that a change would remove, or None unless a multipart upload created it."""
         head = internal_environ(request.environ, "HEAD", path_of(request.path), "symlink=get", x_newest="true")
         version_id = request.version_id or (NULL if request.has_versions else "")
-        response = self.get(request._replace(environ=head, version_id=version_id))
+        response = self._read(request._replace(environ=head, version_id=version_id))
         response.discard()
         return uploaded_object(response.headers) if response.is_success else None
 

@@ -16,10 +16,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from urllib.parse import unquote
 
+from objstore.core.events.watchers import WATCHED, marks_in
 from objstore.core.http.headers import is_true
 from objstore.core.info import AccountInfo, ContainerInfo, ObjectInfo
 from objstore.core.names import text_of
@@ -109,6 +110,9 @@ class InfoCache:
             owner = self._cached(f"/{account}", environ) or self.account(environ, account)
             if owner.status in _CACHED:
                 return ContainerInfo(status=HTTPStatus.NOT_FOUND)
+            if WATCHED in owner.sysmeta and (marks := marks_in(owner.sysmeta, self._services.clock.now().seconds)):
+                # The watchers of an account watch each of its containers.
+                return replace(found, sysmeta={**found.sysmeta, WATCHED: f"{found.sysmeta.get(WATCHED, '')} {marks}"})
         return found
 
     def container_leased(self, environ: Environ, account: str, container: str, *, fresh: bool = False) -> ContainerInfo:

@@ -47,7 +47,7 @@ _BUCKET_ACTIONS = {
         "intelligent-tiering": "GetIntelligentTieringConfiguration", "inventory": "GetInventoryConfiguration",
         "lifecycle": "GetLifecycleConfiguration", "location": "GetBucketLocation", "logging": "GetBucketLogging",
         "metrics": "GetMetricsConfiguration", "notification": "GetBucketNotification",
-        "notification-targets": "GetBucketNotification",
+        "notification-targets": "GetBucketNotification", "events": "ListenBucketNotification",
         "object-lock": "GetBucketObjectLockConfiguration", "ownershipControls": "GetBucketOwnershipControls",
         "policy": "GetBucketPolicy", "policyStatus": "GetBucketPolicyStatus",
         "publicAccessBlock": "GetBucketPublicAccessBlock", "replication": "GetReplicationConfiguration",

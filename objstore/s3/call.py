@@ -119,6 +119,10 @@ class S3Call:
         self._info: ContainerInfo | None = None
         environ[keys.S3_REQUEST] = s3_request(environ, target, query, signed)
 
+    def repeated(self, environ: Environ, target: S3Target, signed: VerifiedSignature | None, account: str) -> S3Call:
+        """Returns a call with the same query and no body, for a long response that checks its client again."""
+        return S3Call(self._app, environ, target, self.query, signed, None, self.settings, account)
+
     def header(self, name: str) -> str | None:
         """Returns the value of a request header as a WSGI string."""
         return self.environ.get(environ_key(name))

@@ -27,7 +27,7 @@ from objstore.http.wsgi.free_space import lacks_space
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency import cohorts
-from objstore.s3.auth.authentication import Authentication, check_unsigned, payload_of
+from objstore.s3.auth.authentication import AUTHENTICATION, Authentication, check_unsigned, payload_of
 from objstore.s3.call import S3Call
 from objstore.s3.failures import TARGET, failure_response
 from objstore.s3.forms.upload import FormUpload
@@ -36,7 +36,7 @@ from objstore.s3.iam.front import IamFront
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
 from objstore.s3.protocol.errors import S3Error
-from objstore.s3.protocol.query import query_of
+from objstore.s3.protocol.query import EVENT_LIST, query_of
 from objstore.s3.protocol.target import SUBRESOURCES, S3Target, is_bucket_name, is_endpoint_path, is_reserved, target_of
 from objstore.s3.routes import check_owner, checked_operation
 from objstore.s3.settings import S3Settings
@@ -169,6 +169,8 @@ class S3:
                 cohorts.next_stage()
                 signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
                 signed.key.identify(environ)
+                if EVENT_LIST in query:
+                    environ[AUTHENTICATION] = self._authentication
             else:
                 check_unsigned(environ)
             cohorts.next_stage()

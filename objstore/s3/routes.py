@@ -29,6 +29,7 @@ from objstore.s3.operations import (
     tagging,
     unconfigured,
     versions,
+    watching,
 )
 from objstore.s3.operations.multipart import completion, parts, uploads
 from objstore.s3.protocol.errors import S3Error, invalid_argument, not_implemented
@@ -51,6 +52,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     cors.OPERATIONS,
     lifecycle.OPERATIONS,
     notifications.OPERATIONS,
+    watching.OPERATIONS,
     bucket_encryption.OPERATIONS,
     versions.OPERATIONS,
     object_lock.OPERATIONS,

@@ -6,6 +6,8 @@ The rows have no objects. Their content is JSON in the etag column, which a remo
     targets         target/NAME                  an EventTarget
     targets         report/NAME                  a DeliveryReport
     queue-NAME      1795238402.12345-RANDOM      an ObjectEvent; the content type tells an intent from an event
+    watchers        ACCOUNT/ID                   an EventWatcher
+    queue-.inboxes  INBOX/1795238402.12345-RANDOM    an ObjectEvent for the watchers of one proxy worker
 
 An entry of a queue is written as an intent before its change, and is overwritten with the event afterwards. The
 timestamps of its states follow from the one in its name, so that no clock decides between them:
@@ -24,11 +26,15 @@ from typing import Any, NamedTuple
 
 from objstore.core.events.record import ObjectEvent
 from objstore.core.events.targets import EventTarget
+from objstore.core.events.watchers import WATCH_LEASE_S, EventWatcher
 from objstore.core.timestamp import Timestamp
 from objstore.wire.container_update import ContainerUpdate
 
 EVENTS_ACCOUNT = ".events"
 REGISTRY = "targets"
+WATCHERS = "watchers"
+INBOXES = ".inboxes"
+"""Takes the place of a target's name for the queue that all inboxes share. No target can have this name."""
 _INTENT, _EVENT, _JSON = "application/x-event-intent", "application/x-event", "application/json"
 _POLICY = 0
 
@@ -63,7 +69,7 @@ class QueuedEvent(NamedTuple):
 
     @property
     def queued_at(self) -> Timestamp:
-        return Timestamp.parse(self.name.partition("-")[0])
+        return Timestamp.parse(self.name.rpartition("/")[2].partition("-")[0])
 
     def row(self) -> ContainerUpdate:
         assert self.event is not None
@@ -114,6 +120,29 @@ def registry_of(rows: Iterable[Mapping[str, Any]]) -> TargetRegistry:
             content = json.loads(row["hash"])
             registry.reports[name] = DeliveryReport(*(content[key] for key in DeliveryReport._fields))
     return registry
+
+
+def inbox_entry_name(inbox: str, now: Timestamp, unique: str) -> str:
+    return f"{inbox}/{now.normal}-{unique}"
+
+
+def watcher_row(watcher: EventWatcher) -> ContainerUpdate:
+    """Returns the row of a new or renewed watcher. Its timestamp is the beginning of the lease."""
+    at = Timestamp.from_seconds(watcher.until_s - WATCH_LEASE_S)
+    return _row(WATCHERS, f"{watcher.account}/{watcher.id}", at, watcher._asdict())
+
+
+def watcher_removal(watcher: EventWatcher, now: Timestamp) -> ContainerUpdate:
+    row = watcher_row(watcher)
+    at = Timestamp(max(row.timestamp.ticks, now.ticks) + 1)
+    return ContainerUpdate("DELETE", EVENTS_ACCOUNT, WATCHERS, row.obj, _POLICY, at)
+
+
+def watcher_of(row: Mapping[str, Any]) -> EventWatcher:
+    """Parses a row of the container of watchers. Fields of later releases are ignored."""
+    content = json.loads(row["hash"])
+    known = {name: content[name] for name in EventWatcher._fields if name in content}
+    return EventWatcher(**{**known, "events": tuple(content["events"])})
 
 
 def _row(container: str, name: str, at: Timestamp, content: Mapping[str, Any], kind: str = _JSON) -> ContainerUpdate:

@@ -63,6 +63,9 @@ S3_ROWS = [
     *_settings("BucketMetricsConfiguration", "metrics", "GetMetricsConfiguration"),
     *_settings("BucketNotificationConfiguration", "notification", "GetBucketNotification", "PutBucketNotification"),
     *_settings("BucketNotificationConfiguration", "notification-targets", "GetBucketNotification"),
+    # The unknown event type is refused after authorization. A valid request would not end.
+    S3Row("ListenBucketNotification", "GET /{bucket}?events=none", "ListenBucketNotification"),
+    S3Row("ListenNotification", "GET /?events=none", "ListAllMyBuckets"),
     *_settings("BucketOwnershipControls", "ownershipControls", "GetBucketOwnershipControls",
                *["PutBucketOwnershipControls"] * 2, _OWNERSHIP),
     *_settings("BucketPolicy", "policy", "GetBucketPolicy", "PutBucketPolicy", "DeleteBucketPolicy"),

@@ -160,6 +160,7 @@ def test_the_tables_have_every_action_that_botocore_documents():
     tabled = {name: {name} for name in (*IAM_ROWS, *STS_WITHOUT_PERMISSION)}
     for row in S3_ROWS:
         tabled.setdefault(row.operation, set(MENTIONED.get(row.operation, "").split())).update(row.actions.split())
+    del tabled["ListenBucketNotification"], tabled["ListenNotification"]  # These are MinIO's.
     missing = {}
     for operation, actions in tabled.items():
         # IAM's documentation names no action but an operation's own.

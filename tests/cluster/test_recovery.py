@@ -19,6 +19,7 @@ from objstore.runtime.disk.fs import Fs
 from tests.s3.signing import Signer, sha256
 from tests.support import warm
 from tests.support.cluster import PATIENCE_S, objstore, until
+from tests.support.events import Webhook, notification, queue_rule, summary
 from tests.support.ports import PortBlock
 
 KEYS = ("owner", "the owner's secret")
@@ -152,6 +153,35 @@ def test_all_nodes_lose_their_directories_at_once(peers, monkeypatch, has_backup
         assert members.read(node.directory.etc) == before
     peers[0].stop()
     peers[1].check()
+
+
+@pytest.mark.long
+def test_an_event_target_reaches_a_node_that_was_down_and_comes_back_from_the_drives(peers, tmp_path):
+    first, _, third = peers
+    (tmp_path / "token").write_text("token")
+
+    def check(node, key):
+        assert node.s3("PUT", f"/box/{key}", b"x")[0] == 200
+        until(lambda: ("ObjectCreated:Put", key) in summary(hook.records), "the event arrives", 6 * PATIENCE_S)
+        assert hook.requests[-1][1]["authorization"] == "Bearer token"
+        assert f"event target hook: {hook.url};" in objstore("config", "get", node.directory.root)[1]
+
+    with Webhook() as hook:
+        third.stop()
+        add = ("events", "add", first.directory.root, "hook", hook.url, "--secret-file", tmp_path / "token")
+        arn = until(lambda: objstore(*add, "--replace")[1].strip(), "the target is stored", poll_s=1)
+        assert first.s3("PUT", "/box?notification", notification(queue_rule(arn)))[0] == 200
+        start([third], "d1", "d2")
+        first.stop()
+        check(third, "through-the-node-that-was-down")
+        for node in peers:
+            node.stop()
+        code, output, _ = objstore("config", "get", first.directory.root)
+        assert code == 0 and "the event targets can be read only from a running cluster" in output
+        for node in peers:
+            node.lose_directory()
+        start(peers, "d1", "d2")
+        check(first, "after-the-recovery")
 
 
 @pytest.mark.long

@@ -6,6 +6,7 @@ import pytest
 
 from objstore.cluster.rebalance.coordinator import RingCoordinator
 from tests.support.cluster import Cluster, objstore, until
+from tests.support.events import Webhook
 
 BOSS = "cluster:admin"
 
@@ -49,6 +50,30 @@ def test_a_user_is_made_changed_and_removed(cluster, run):
         == objstore("user", "remove", cluster.directory.root, "photos:bob")[0::2]
     )
     assert f'author="{BOSS}" did="user remove photos:bob"' in log(cluster)
+
+
+def test_event_targets_are_managed_and_are_listed_with_the_configuration(cluster, run, tmp_path):
+    secret, root = "secret-of-the-webhook", cluster.directory.root
+    (tmp_path / "token").write_text(secret)
+    with Webhook() as hook:
+        add = ("add", "DIR", "hook", f"{hook.url}/{secret}", "--secret-file", tmp_path / "token", "--account", "AUTH_a")
+        assert run("events", *add) == (0, "arn:objstore:sqs::hook:webhook\n", "")
+        assert run("events", *add)[0::2] == objstore("events", add[0], root, *add[2:])[0::2]
+        assert run("events", "test", "DIR", "hook")[0] == 0
+        assert (hook.requests[0][0], hook.requests[0][1]["authorization"]) == (f"/{secret}", f"Bearer {secret}")
+        hook.status = 403
+        code, _, error = run("events", "test", "DIR", "hook")
+        assert code == 1 and "status 403" in error
+    settings = run("config", "get", "DIR")[1]
+    assert f"event target hook: {hook.url}; accounts: AUTH_a;" in settings
+    assert settings == objstore("config", "get", root)[1]
+    listed = run("events", "list", "DIR", "--json")[1] + run("config", "get", "DIR", "--json")[1]
+    assert listed.count('"arn:objstore:sqs::hook:webhook"') == 2 and secret not in listed + error + log(cluster)
+    owner = {"ST_USER": "admin:admin", "ST_KEY": cluster.key()}
+    assert "only a cluster administrator" in run("events", "remove", "DIR", "hook", environ=owner)[2]
+    assert run("events", "remove", "DIR", "hook") == (0, "removed the target hook; discarded events: 0\n", "")
+    assert "there is no target hook" in run("events", "remove", "DIR", "hook")[2]
+    assert f'author="{BOSS}" did="events remove hook"' in log(cluster)
 
 
 def test_tokens_get_another_key(run):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
@@ -17,7 +17,9 @@ _STARTUP_S = 60.0
 
 
 @contextmanager
-def running_minio(program: str, directory: Path, keys: tuple[str, str], domain: str) -> Iterator[tuple[str, int]]:
+def running_minio(
+    program: str, directory: Path, keys: tuple[str, str], domain: str, more: Mapping[str, str] | None = None
+) -> Iterator[tuple[str, int]]:
     """Yields the address of a new server with one drive in `directory`. keys: the root user's access key and secret."""
     ports = PortBlock()
     address = "127.0.0.1", ports.first
@@ -30,6 +32,7 @@ def running_minio(program: str, directory: Path, keys: tuple[str, str], domain: 
         "MINIO_UPDATE": "off",
         "MINIO_BROWSER": "off",
         "MINIO_CI_CD": "1",  # Allows a drive on the root file system.
+        **(more or {}),
     }
     log = directory / "minio.log"
     command = [program, "server", "--quiet", "--address", "{}:{}".format(*address), str(directory / "drive")]

@@ -47,7 +47,8 @@ def expire_on(date):
 
 def noncurrent(days, kept=None):
     newer = "" if kept is None else f"<NewerNoncurrentVersions>{kept}</NewerNoncurrentVersions>"
-    return f"<NoncurrentVersionExpiration><NoncurrentDays>{days}</NoncurrentDays>{newer}</NoncurrentVersionExpiration>"
+    age = "" if days is None else f"<NoncurrentDays>{days}</NoncurrentDays>"
+    return f"<NoncurrentVersionExpiration>{age}{newer}</NoncurrentVersionExpiration>"
 
 
 def abort(days):

@@ -67,6 +67,8 @@ CLOCK_READERS = {
     "object_layer/order": "the timestamp of an order",
     "proxy/write/timestamps": "the timestamp of a write without an order",
     "object_layer/events": "the rows of event queues, which are not objects",
+    "object_layer/event_details": "the times in events",
+    "object_layer/optional_events": "the times in events",
     "container/passes/lifecycle/clock": "it is a clock",
 }
 

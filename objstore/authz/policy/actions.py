@@ -42,6 +42,7 @@ BUCKET_ACTIONS = frozenset(
         "PutBucketWebsite", "PutEncryptionConfiguration", "PutIntelligentTieringConfiguration",
         "PutInventoryConfiguration", "PutLifecycleConfiguration", "PutMetricsConfiguration",
         "PutReplicationConfiguration", "TagResource", "UntagResource",
+        "ListenBucketNotification",  # An action of MinIO's.
     )
 )  # fmt: skip
 ACCOUNT_ACTIONS = frozenset({"s3:ListAllMyBuckets"})

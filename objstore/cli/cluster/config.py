@@ -15,8 +15,10 @@ from pathlib import Path
 from typing import Any
 
 from objstore.admin.configuration import settings
+from objstore.admin.event_targets import LocalTargets
 from objstore.admin.journal import current_author
 from objstore.admin.remote.client import ConsoleClient
+from objstore.admin.remote.event_targets import RemoteTargets
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
 from objstore.cli.cluster.console_login import console_of
 from objstore.cli.cluster.status import table
@@ -35,7 +37,7 @@ EXAMPLE = """\
 example:
   objstore config set ~/cluster encrypt=all reclaim_age=1209600    change all nodes, without dropping a request
   objstore config set ~/cluster ldapauth.bind_password=-           read the value from standard input
-  objstore config get ~/cluster                  list the settings that were changed with this command
+  objstore config get ~/cluster                  list the changed settings, the keys and the event targets
   objstore config get ~/cluster --all            list all settings
   objstore config get ~/cluster reclaim_age      print one value; with --verbose, also its description
   objstore config unset ~/cluster encrypt        return to the value that each node had before
@@ -49,6 +51,7 @@ A name is COMPONENT.KEY, such as object-auditor.bytes_per_second. The component 
 Exit codes: 0 success; 1 a change was refused, or diff found differences; 78 check found problems.
 """
 _ACTIONS = ("get", "set", "unset", "diff", "add-key", "check", "samples")
+_OF_TARGETS = ("name", "arn", "address", "accounts", "backlog_limit", "when_full")
 _Result = Mapping[str, Any]
 
 
@@ -71,7 +74,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         return _check(arguments.directory.expanduser().resolve(), terminal)
     with _operations(arguments, terminal) as cluster:
         if action == "get" and len(words) <= 1:
-            return _printed(cluster.get("".join(words)), _print_settings, arguments, terminal)
+            result = {**cluster.get("".join(words)), **({} if words else _event_targets(cluster))}
+            return _printed(result, _print_settings, arguments, terminal)
         if action == "diff" and not words:
             return _printed(cluster.diff(), _print_differences, arguments, terminal)
         if action == "add-key" and len(words) == 1:
@@ -85,12 +89,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 @dataclass(frozen=True, slots=True)
 class _Operations:
-    """The functions of admin/configuration/settings.py, for a directory or through a console."""
+    """The functions of admin/configuration/settings.py and the event targets, for a directory or a console."""
 
     get: Callable[[str], _Result]
     change: Callable[[Mapping[str, str | None]], _Result]
     add_key: Callable[[str], _Result]
     diff: Callable[[], _Result]
+    targets: LocalTargets | RemoteTargets
 
 
 @contextmanager
@@ -106,6 +111,7 @@ def _operations(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[_
                 partial(settings.change_settings, directory, author=author),
                 partial(settings.add_key, directory, author=author),
                 partial(settings.differences, directory),
+                LocalTargets(directory.etc),
             )
     except BrokenPipeError:
         raise
@@ -119,7 +125,16 @@ def _remote(console: ConsoleClient) -> _Operations:
         lambda values: console.request(Fields.plain, "POST", "settings", fields={"values": values}),
         lambda key_id: console.request(Fields.plain, "POST", "encryption-keys", fields={"id": key_id}),
         lambda: console.request(Fields.plain, "GET", "setting-differences"),
+        RemoteTargets(console),
     )
+
+
+def _event_targets(cluster: _Operations) -> _Result:
+    """Returns the settings of the targets. Unlike the other settings, they can be read only from a running cluster."""
+    try:
+        return {"event_targets": [{name: row[name] for name in _OF_TARGETS} for row in cluster.targets.all()]}
+    except DomainError as error:
+        return {"event_targets": None, "event_targets_problem": str(error)}
 
 
 def _assignments(words: list[str]) -> dict[str, str | None]:
@@ -161,6 +176,11 @@ def _print_settings(result: _Result, arguments: argparse.Namespace) -> Iterator[
         yield "no setting has been changed with objstore config set; --all lists all settings"
     if result["keys"] and not arguments.words:
         yield f"named encryption keys: {', '.join(result['keys'])}"
+    for row in result.get("event_targets") or ():
+        limits = f"backlog limit: {row['backlog_limit']}; when full: {row['when_full']}"
+        yield f"event target {row['name']}: {row['address']}; accounts: {', '.join(row['accounts']) or 'all'}; {limits}"
+    if "event_targets_problem" in result:
+        yield f"the event targets can be read only from a running cluster: {result['event_targets_problem']}"
 
 
 def _source(row: _Result) -> str:

@@ -6,25 +6,27 @@ import argparse
 import json
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from objstore.admin.event_targets import EventTargets
-from objstore.cli.cluster.arguments import add_directory, directory_of, existing_directory
+from objstore.admin import journal
+from objstore.admin.event_targets import LocalTargets, TargetChangeRefused, check_target
+from objstore.admin.remote.event_targets import RemoteTargets
+from objstore.cli.cluster.arguments import add_cluster, directory_of, existing_directory
+from objstore.cli.cluster.console_login import console_of
+from objstore.cli.objects.remote import printable
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal, decode_input
 from objstore.cluster.health.rules import duration
 from objstore.container.passes.notify.addresses import TargetAddress
-from objstore.container.passes.notify.daemon import TAKEOVER_S
-from objstore.container.passes.notify.senders.table import sender_for
 from objstore.core.events.targets import BACKLOG_LIMIT, DROP, REFUSE, EventTarget, is_target_name
 from objstore.core.text_files import TextEncodingError, decoded
 from objstore.http.wsgi.events import EventQueueError
 from objstore.ring.formats.ring_file import RingFileError
-from objstore.wire.event_queue import DeliveryReport
 
 EXAMPLE = """\
 example:
@@ -32,14 +34,15 @@ example:
   objstore events add ~/cluster audit kafka://kafka1:9092,kafka2:9092/s3-events
   objstore events add ~/cluster jobs 'amqp://ann@rabbit/?routing_key=jobs' --secret-file -
   objstore events add ~/cluster feed 'redis://redis:6379/0?stream=s3-events'
-  objstore events test ~/cluster indexer      send a test message from this machine
+  objstore events test ~/cluster indexer      send a test message from this node, or from the console's
   objstore events list ~/cluster              the ARNs, backlogs and failures of all targets
-  objstore events remove ~/cluster indexer
+  objstore events remove https://storage.example.com:8090 indexer --as cluster:admin
 
 The cluster must be running. DIR can also be a directory with swift.conf and the rings, such as /etc/swift.
 The owners of buckets choose their events with: objstore bucket events
 Exit codes: 0 success; 1 failure.
 """
+_Targets = LocalTargets | RemoteTargets
 _FILE_BYTES_MAX = 64 << 10
 _ACTION_OF_OPTION = {
     **dict.fromkeys("url url_file secret_file ca_file account backlog_limit when_full replace".split(), "add"),
@@ -50,7 +53,7 @@ _ACTION_OF_OPTION = {
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("action", choices=_ACTIONS)
-    add_directory(parser)
+    add_cluster(parser)
     parser.add_argument("name", type=_name, nargs="?", metavar="NAME", help="the target's name, which is in its ARN")
     add = parser.add_argument_group("the target, for add").add_argument
     add("url", nargs="?", metavar="URL", help="http[s]://, kafka[s]://, amqp[s]:// or redis[s]://, without a password")
@@ -73,16 +76,25 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         if getattr(arguments, option) and action != wanted:
             shown = "a URL" if option == "url" else f"--{option.replace('_', '-')}"
             raise CommandError(f"{shown} applies only to events {wanted}", code=USAGE)
-    root = directory_of(arguments).root
-    swift_dir = root if (root / "swift.conf").exists() else existing_directory(arguments).etc
     try:
-        return _ACTIONS[action](EventTargets(swift_dir), arguments, terminal)
+        with console_of(arguments, terminal) as console:
+            return _ACTIONS[action](
+                _local(arguments, terminal) if console is None else RemoteTargets(console), arguments, terminal
+            )
     except RingFileError as error:
         raise CommandError(str(error)) from None
     except EventQueueError as error:
         raise CommandError(f"{error} Check that the cluster is running.", code=FAILED) from None
-    except ValueError as error:
+    except TargetChangeRefused as error:
         raise CommandError(str(error), code=FAILED) from None
+
+
+def _local(arguments: argparse.Namespace, terminal: Terminal) -> LocalTargets:
+    root = directory_of(arguments).root
+    if (root / "swift.conf").exists():
+        return LocalTargets(root)
+    directory = existing_directory(arguments)
+    return LocalTargets(directory.etc, partial(journal.note, directory, journal.current_author(terminal.environ)))
 
 
 def _name(text: str) -> str:
@@ -97,19 +109,16 @@ def _limit(text: str) -> int:
     return int(text)
 
 
-def _add(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+def _add(targets: _Targets, arguments: argparse.Namespace, terminal: Terminal) -> int:
     address = _address(arguments, terminal)
     accounts = tuple(account.strip() for account in arguments.account or ())
-    for account in accounts:
-        if "_" not in account or ":" in account:
-            raise CommandError(f"--account {account!r}: expected the name in the storage URL, as AUTH_test", code=USAGE)
-    if arguments.name in targets.registry().live and not arguments.replace:
-        raise CommandError(f"the target {arguments.name} already exists; to change it, add --replace", code=FAILED)
-    sender_for(address, 1.0).close()  # This fails if the client library is missing.
     limits = arguments.backlog_limit or BACKLOG_LIMIT, arguments.when_full or REFUSE
     target = EventTarget(arguments.name, address.kind, "", *limits, accounts)
-    targets.put(target, address)
-    terminal.say(target.arn)
+    try:
+        check_target(target)
+    except ValueError as error:
+        raise CommandError(str(error), code=USAGE) from None
+    terminal.say(targets.add(target, address, replaces=arguments.replace))
     return OK
 
 
@@ -151,67 +160,44 @@ def _read(name: str | None, terminal: Terminal) -> str:
     return text.strip()
 
 
-def _list(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    registry = targets.registry()
-    rows = [_row(targets, target, registry.reports.get(name)) for name, target in registry.live.items()]
+def _list(targets: _Targets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    rows = targets.all()
     if arguments.json:
         terminal.say(json.dumps(rows))
         return OK
     if not rows:
         terminal.say("there are no targets; add one with: objstore events add")
     for row in rows:
-        waited = "" if row["oldest"] is None else f", the oldest for {duration(time.time() - row['oldest'])}"
-        terminal.say(row["arn"])
-        terminal.say(f"  address   {row['address']}")
-        terminal.say(f"  accounts  {', '.join(row['accounts']) or 'all'}")
-        terminal.say(f"  backlog   {row['backlog']} of {row['backlog_limit']}{waited}; when full: {row['when_full']}")
-        if row["node"] is None:
-            terminal.say("  delivery  no container-notifier daemon has reported recently")
-        else:
-            terminal.say(f"  delivery  by {row['node']}" + (f", failing: {row['error']}" if row["error"] else ""))
+        for line in _lines(row):
+            terminal.say(printable(line))
     return OK
 
 
-def _row(targets: EventTargets, target: EventTarget, report: DeliveryReport | None) -> dict[str, Any]:
-    backlog, oldest_s = targets.backlog(target.name)
-    recent = report if report is not None and time.time() - report.at_s < 2 * TAKEOVER_S else None
-    return {
-        "name": target.name,
-        "arn": target.arn,
-        "address": targets.address(target).shown,
-        "accounts": target.accounts,
-        "backlog": backlog,
-        "backlog_limit": target.backlog_limit,
-        "when_full": target.when_full,
-        "oldest": oldest_s,
-        "node": recent and recent.node,
-        "error": recent and recent.error,
-    }
+def _lines(row: Mapping[str, Any]) -> Iterator[str]:
+    waited = "" if row["oldest"] is None else f", the oldest for {duration(time.time() - row['oldest'])}"
+    yield row["arn"]
+    yield f"  address   {row['address']}"
+    yield f"  accounts  {', '.join(row['accounts']) or 'all'}"
+    yield f"  backlog   {row['backlog']} of {row['backlog_limit']}{waited}; when full: {row['when_full']}"
+    if row["node"] is None:
+        yield "  delivery  no container-notifier daemon has reported recently"
+    else:
+        yield f"  delivery  by {row['node']}" + (f", failing: {row['error']}" if row["error"] else "")
 
 
-def _test(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    if problem := targets.probe(targets.address(_existing(targets, arguments.name))):
-        raise CommandError(f"{arguments.name} did not confirm the test message: {problem}", code=FAILED)
+def _test(targets: _Targets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    targets.test(arguments.name)
     terminal.say(f"{arguments.name} has confirmed the test message")
     return OK
 
 
-def _remove(targets: EventTargets, arguments: argparse.Namespace, terminal: Terminal) -> int:
-    target = _existing(targets, arguments.name)
-    if not arguments.discard and (backlog := targets.backlog(target.name)[0]):
-        raise CommandError(f"{target.name} has a backlog of {backlog}; to discard it, add --discard", code=FAILED)
-    terminal.say(f"removed the target {target.name}; discarded events: {targets.remove(target)}")
+def _remove(targets: _Targets, arguments: argparse.Namespace, terminal: Terminal) -> int:
+    count = targets.remove(arguments.name, discards=arguments.discard)
+    terminal.say(f"removed the target {arguments.name}; discarded events: {count}")
     return OK
 
 
-def _existing(targets: EventTargets, name: str) -> EventTarget:
-    known = targets.registry().live
-    if name not in known:
-        raise CommandError(f"there is no target {name}; the targets are: {', '.join(known) or 'none'}", code=FAILED)
-    return known[name]
-
-
-_ACTIONS: dict[str, Callable[[EventTargets, argparse.Namespace, Terminal], int]] = {
+_ACTIONS: dict[str, Callable[[_Targets, argparse.Namespace, Terminal], int]] = {
     "add": _add,
     "list": _list,
     "test": _test,

@@ -19,7 +19,7 @@ from objstore.s3.protocol.notification_document import notification_rules_of, re
 EXAMPLE = """\
 example:
   objstore bucket events targets photos                         list the targets that the bucket may use
-  objstore bucket events set photos --target indexer            send all events
+  objstore bucket events set photos --target indexer            send the events of all changes
   objstore bucket events set photos --target thumbnails --event created --suffix .jpg --id jpegs
   objstore bucket events show photos
   objstore bucket events remove photos --id jpegs               or --all
@@ -28,6 +28,7 @@ An operator defines the targets with: objstore events add
 Exit codes: 0 success; 1 failure.
 """
 _GROUPS = {"created": "s3:ObjectCreated:*", "removed": "s3:ObjectRemoved:*", "expired": "s3:LifecycleExpiration:*"}
+_ACCESSED = {"accessed": "s3:ObjectAccessed:*"}
 _ACTIONS_OF_OPTION = {
     **dict.fromkeys(("target", "event", "prefix", "suffix"), ("set",)),
     "id": ("set", "remove"),
@@ -41,7 +42,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--id", help="the rule to add, replace or remove; set generates one by default")
     add = parser.add_argument_group("the rule, for set").add_argument
     add("--target", metavar="NAME", help="the name or the ARN of the target")
-    add("--event", type=_types, action="extend", help="created, removed, expired, or an S3 event type (default: all)")
+    add(
+        "--event",
+        type=_types,
+        action="extend",
+        help="created, removed, expired (defaults), accessed, or a type",
+    )
     add("--prefix", help="apply only to keys with this prefix")
     add("--suffix", help="apply only to keys with this suffix")
     parser.add_argument("--all", action="store_true", default=None, help="remove: remove every rule")
@@ -58,11 +64,13 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
 
 def _types(text: str) -> list[str]:
     """Parses event types that are separated by commas."""
-    known = _GROUPS | {name.lower(): name for name in EVENT_TYPES}
+    known = _GROUPS | _ACCESSED | {name.lower(): name for name in EVENT_TYPES}
     try:
         return [known[word.strip().lower()] for word in text.split(",")]
     except KeyError as error:
-        raise argparse.ArgumentTypeError(f"{error}: expected one of {', '.join([*_GROUPS, *EVENT_TYPES])}") from None
+        raise argparse.ArgumentTypeError(
+            f"{error}: expected one of {', '.join([*_GROUPS, *_ACCESSED, *EVENT_TYPES])}"
+        ) from None
 
 
 def _show(s3: S3Client, arguments: argparse.Namespace, terminal: Terminal) -> int:

@@ -64,7 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--expire-date", type=_date_s, metavar="YYYY-MM-DD", help="expire objects from this day on")
     add("--remove-markers", action="store_true", default=None, help="remove delete markers that hide no version")
     add("--noncurrent-days", type=int, metavar="N", help="remove versions this long after they were replaced")
-    add("--keep-versions", type=int, metavar="N", help="with --noncurrent-days: keep this many noncurrent versions")
+    add("--keep-versions", type=int, metavar="N", help="keep this many noncurrent versions, and remove older ones")
     add("--abort-days", type=int, metavar="N", help="abort incomplete uploads at this age")
     add("--dry-run", action="store_true", default=None, help="list what this rule would remove, and do not store it")
     parser.add_argument("--in-days", type=int, metavar="N", help="preview, --dry-run: look this many days ahead")
@@ -132,9 +132,7 @@ def _list_removals(
 
 def _rule_of(arguments: argparse.Namespace) -> LifecycleRule:
     """Returns the rule that the options describe, validated as the cluster would. Raises CommandError."""
-    actions = ("expire_days", "expire_date", "remove_markers", "noncurrent_days", "abort_days")
-    if arguments.keep_versions is not None and arguments.noncurrent_days is None:
-        raise CommandError("--keep-versions needs --noncurrent-days", code=USAGE)
+    actions = ("expire_days", "expire_date", "remove_markers", "noncurrent_days", "keep_versions", "abort_days")
     if all(getattr(arguments, name) is None for name in actions):
         raise CommandError(
             f"set needs one of {', '.join('--' + name.replace('_', '-') for name in actions)}", code=USAGE
@@ -172,7 +170,10 @@ def _describe(rule: LifecycleRule) -> str:
         ("expire from {}", day),
         ("remove delete markers that hide no version", rule.removes_markers or None),
         ("remove noncurrent versions after {} days", rule.noncurrent_days),
-        ("keep the newest {} of them", rule.kept_versions),
+        (
+            "keep the newest {} of them" if rule.noncurrent_days else "keep only {} noncurrent versions",
+            rule.kept_versions,
+        ),
         ("abort uploads after {} days", rule.abort_days),
     )
     state = "" if rule.is_enabled else " (disabled)"

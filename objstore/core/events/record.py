@@ -6,7 +6,7 @@ See docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure
 from __future__ import annotations
 
 import json
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import quote_plus
 
 from objstore.core.events.rules import EXPIRED, EXPIRED_MARKER
@@ -18,13 +18,14 @@ _OFFSET_MAX = 0xFF
 
 
 class ObjectEvent(NamedTuple):
-    """A change of an object.
+    """A change or a read of an object, or for watchers a change of a bucket, whose key is "".
 
     name: The event's name, such as ObjectCreated:Put.
     rule: The id of the rule that matched.
     at: The change's timestamp, in its internal format. For an intent, it is the earliest that the change can have.
     time: When the change was made, in ISO 8601. It differs from `at` if the change is backdated.
     sealed_etag: Takes the place of `etag` in the queue if the object is encrypted.
+    agent: The client's User-Agent. Only watchers get it.
     """
 
     name: str
@@ -42,6 +43,7 @@ class ObjectEvent(NamedTuple):
     etag: str | None = None
     version: str | None = None
     sealed_etag: str | None = None
+    agent: str = ""
 
 
 def event_time(at: Timestamp) -> str:
@@ -55,8 +57,24 @@ def sequencer(at: Timestamp) -> str:
 
 def event_message(event: ObjectEvent, owner: str) -> bytes:
     """Returns the message of an event. `owner` is the name of the bucket's account in ACLs."""
+    return _message(_record(event, owner))
+
+
+def listener_message(event: ObjectEvent, owner: str) -> bytes:
+    """Returns the message for a watcher. MinIO's clients expect `s3:` before the name, and an unencoded key."""
+    record = _record(event, owner)
+    record["s3"]["object"]["key"] = event.key
+    source = {"host": event.address, "port": "", "userAgent": event.agent}
+    return _message(record | {"eventName": f"s3:{event.name}", "source": source})
+
+
+def _message(record: dict[str, Any]) -> bytes:
+    return json.dumps({"Records": [record]}, separators=(",", ":")).encode()
+
+
+def _record(event: ObjectEvent, owner: str) -> dict[str, Any]:
     details = {"size": event.size, "eTag": event.etag, "versionId": event.version}
-    record = {
+    return {
         "eventVersion": "2.3" if event.name in (EXPIRED, EXPIRED_MARKER) else "2.1",
         "eventSource": "aws:s3",
         "awsRegion": event.region,
@@ -80,7 +98,6 @@ def event_message(event: ObjectEvent, owner: str) -> bytes:
             },
         },
     }
-    return json.dumps({"Records": [record]}, separators=(",", ":")).encode()
 
 
 def probe_message(now: Timestamp) -> bytes:

@@ -1,7 +1,7 @@
 """The notification rules of a bucket, which are stored in its system metadata.
 
-The S3 API validates and stores the rules (s3/operations/notifications.py). No two rules of a bucket overlap, so an
-event matches at most one.
+The S3 API validates and stores the rules (s3/operations/notifications.py). No two rules with the same target overlap,
+so a target gets an event at most once.
 """
 
 from __future__ import annotations
@@ -21,11 +21,15 @@ COMPLETE = "ObjectCreated:CompleteMultipartUpload"
 DELETE, MARKER = "ObjectRemoved:Delete", "ObjectRemoved:DeleteMarkerCreated"
 EXPIRED, EXPIRED_MARKER = "LifecycleExpiration:Delete", "LifecycleExpiration:DeleteMarkerCreated"
 CREATED_EVENTS = (PUT, POST, COPY, COMPLETE)
-_EVENTS = (*CREATED_EVENTS, DELETE, MARKER, EXPIRED, EXPIRED_MARKER)
+GET, HEAD, ATTRIBUTES = "ObjectAccessed:Get", "ObjectAccessed:Head", "ObjectAccessed:Attributes"
+RETENTION, LEGAL_HOLD = "ObjectAccessed:GetRetention", "ObjectAccessed:GetLegalHold"
+_ACCESS_EVENTS = (GET, HEAD, ATTRIBUTES, RETENTION, LEGAL_HOLD)
+"""These are an extension of MinIO's."""
+_EVENTS = (*CREATED_EVENTS, DELETE, MARKER, EXPIRED, EXPIRED_MARKER, *_ACCESS_EVENTS)
 EVENT_TYPES: Mapping[str, frozenset[str]] = {
     **{
         f"s3:{group}:*": frozenset(name for name in _EVENTS if name.startswith(group))
-        for group in ("ObjectCreated", "ObjectRemoved", "LifecycleExpiration")
+        for group in ("ObjectCreated", "ObjectRemoved", "LifecycleExpiration", "ObjectAccessed")
     },
     **{f"s3:{name}": frozenset({name}) for name in _EVENTS},
 }
@@ -54,17 +58,24 @@ class NotificationRule(NamedTuple):
 
     @property
     def events(self) -> frozenset[str]:
-        return frozenset().union(*(EVENT_TYPES.get(name, ()) for name in self.types))
+        return _events_of(self.types)
 
     def matches(self, event: str, key: str) -> bool:
         return key.startswith(self.prefix or "") and key.endswith(self.suffix or "") and event in self.events
 
     def overlaps(self, other: NotificationRule) -> bool:
-        """Returns whether some event would match both rules."""
+        """Returns whether both rules would send some event to the same target."""
         short_prefix, long_prefix = sorted((self.prefix or "", other.prefix or ""), key=len)
         short_suffix, long_suffix = sorted((self.suffix or "", other.suffix or ""), key=len)
         shares_keys = long_prefix.startswith(short_prefix) and long_suffix.endswith(short_suffix)
-        return shares_keys and not self.events.isdisjoint(other.events)
+        return shares_keys and self.target == other.target and not self.events.isdisjoint(other.events)
+
+    def repeats(self, other: NotificationRule) -> bool:
+        """Returns whether the other rule already sends all of this rule's events to its target."""
+        has_keys = (self.prefix or "").startswith(other.prefix or "") and (self.suffix or "").endswith(
+            other.suffix or ""
+        )
+        return has_keys and self.target == other.target and self.events <= other.events
 
 
 def dump_notification_rules(rules: Sequence[NotificationRule]) -> str:
@@ -80,9 +91,14 @@ def stored_notification_rules(sysmeta: Mapping[str, str]) -> tuple[NotificationR
     return _parsed(tuple((name, sysmeta.get(name, "")) for name in piece_names(NOTIFICATIONS, first)))
 
 
-def matching_rule(sysmeta: Mapping[str, str], event: str, key: str) -> NotificationRule | None:
-    """Returns the rule that an event matches, if any. Raises ValueError if the stored rules are damaged."""
-    return next((rule for rule in stored_notification_rules(sysmeta) if rule.matches(event, key)), None)
+def matching_rules(sysmeta: Mapping[str, str], event: str, key: str) -> list[NotificationRule]:
+    """Returns the rules that an event matches. Raises ValueError if the stored rules are damaged."""
+    return [rule for rule in stored_notification_rules(sysmeta) if rule.matches(event, key)]
+
+
+@lru_cache(maxsize=256)
+def _events_of(types: tuple[str, ...]) -> frozenset[str]:
+    return frozenset[str]().union(*(EVENT_TYPES.get(name, ()) for name in types))
 
 
 @lru_cache(maxsize=256)

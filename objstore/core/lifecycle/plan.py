@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
 
-from objstore.core.lifecycle.rules import DAY_S, LifecycleRule, midnight_after
+from objstore.core.lifecycle.rules import DAY_S, LifecycleRule
 from objstore.core.timestamp import TICKS_PER_SECOND
 
 KEPT_VERSIONS_MAX = 100
@@ -152,8 +152,8 @@ class LifecyclePlanner:
         due = [
             (at_s, rule)
             for rule in rules
-            if rule.noncurrent_days is not None and len(newer) >= (rule.kept_versions or 0)
-            if (at_s := midnight_after(since / TICKS_PER_SECOND, rule.noncurrent_days, self.day_s)) <= self.now_s
+            if rule.removes_versions and len(newer) >= (rule.kept_versions or 0)
+            if (at_s := rule.removal_s(since / TICKS_PER_SECOND, self.day_s)) <= self.now_s
             if rule.matches_size(version.size_bytes) and not (version.is_marker and rule.tags)
         ]
         if not due:

@@ -37,7 +37,7 @@ class LifecycleRule:
     size_above, size_below: Exclusive bounds, in bytes.
     days, date_s: When the current version expires. The date is in Unix seconds.
     removes_markers: ExpiredObjectDeleteMarker.
-    kept_versions: NewerNoncurrentVersions.
+    kept_versions: NewerNoncurrentVersions. Without noncurrent_days, older versions are due at once, as in MinIO.
     """
 
     id: str
@@ -59,6 +59,10 @@ class LifecycleRule:
         return self.days is not None or self.date_s is not None
 
     @property
+    def removes_versions(self) -> bool:
+        return self.noncurrent_days is not None or self.kept_versions is not None
+
+    @property
     def has_size_filter(self) -> bool:
         return self.size_above is not None or self.size_below is not None
 
@@ -73,6 +77,12 @@ class LifecycleRule:
     def expiry_s(self, modified_s: float, day_s: float = DAY_S) -> float | None:
         """Returns the time at which an object that was last modified at `modified_s` expires, or None for never."""
         return self.date_s if self.days is None else midnight_after(modified_s, self.days, day_s)
+
+    def removal_s(self, noncurrent_s: float, day_s: float = DAY_S) -> float:
+        """Returns the time at which a version that has been noncurrent since `noncurrent_s` is old enough to remove."""
+        return (
+            noncurrent_s if self.noncurrent_days is None else midnight_after(noncurrent_s, self.noncurrent_days, day_s)
+        )
 
 
 class LifecycleRules:

@@ -6,36 +6,44 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
 from objstore.core.events.record import ObjectEvent
 from objstore.core.events.targets import REFUSE, EventTarget
+from objstore.core.events.watchers import EventWatcher
 from objstore.core.http.headers import title
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.events import EventQueueError
 from objstore.http.wsgi.internal_client import InternalClient, ListingFailed, rows_of
 from objstore.peers.exchange import BackendRequest
+from objstore.proxy.filter_services.background_batches import BackgroundBatches
+from objstore.proxy.filter_services.event_watches import EventWatches
 from objstore.proxy.headers import trace_headers
 from objstore.proxy.services import Services, uses_replication
 from objstore.proxy.write.update_targets import plan_without_targets
+from objstore.runtime.process import shutdown
 from objstore.runtime.sealed_text import opened_text, sealed_text
 from objstore.wire.container_update import ContainerUpdate, update_request
 from objstore.wire.event_queue import (
     EVENTS_ACCOUNT,
     REGISTRY,
+    WATCHERS,
     QueuedEvent,
     TargetRegistry,
     queue_of,
     queued_event,
     registry_of,
+    watcher_of,
 )
 
 TARGETS_CACHED_S = 5.0
 BACKLOG_CACHED_S = 1.0
 """A backlog can exceed its limit by the events of this many seconds."""
 _WARNING_INTERVAL_S = 60.0
+_GATHER_S = 0.1
 
 
 class EventQueues:
@@ -48,6 +56,9 @@ class EventQueues:
         self._targets_until_s = 0.0
         self._backlogs: dict[str, tuple[float, int]] = {}
         self._warned_until_s = 0.0
+        self._offers: dict[str, BackgroundBatches[ObjectEvent]] = {}
+        self.watches = EventWatches(self, self._client, services.clock)
+        shutdown.register(self.flush)
 
     def new_entry(self, environ: Environ, target: str, event: ObjectEvent) -> QueuedEvent | None:
         known = self._targets.get(target)
@@ -62,6 +73,9 @@ class EventQueues:
                 pass  # The cached target stays in use, and the queue's own replicas decide whether the write succeeds.
         if known is not None and not known.serves(event.account):
             return None
+        return self._entry(target, event)
+
+    def _entry(self, target: str, event: ObjectEvent) -> QueuedEvent:
         return QueuedEvent(target, f"{self._services.clock.now().normal}-{os.urandom(6).hex()}", event)
 
     def with_sealed_etag(self, event: ObjectEvent) -> ObjectEvent:
@@ -72,12 +86,7 @@ class EventQueues:
         known, now_s = self._targets.get(target), self._services.clock.monotonic()
         if known is None or known.when_full != REFUSE:
             return
-        until_s, backlog = self._backlogs.get(target, (0.0, 0))
-        if now_s >= until_s:
-            self._backlogs[target] = now_s + BACKLOG_CACHED_S, backlog
-            backlog = self.entries(environ, target, "", 1)[1]
-            self._backlogs[target] = now_s + BACKLOG_CACHED_S, backlog
-        if backlog < known.backlog_limit:
+        if (backlog := self._backlog(environ, target)) < known.backlog_limit:
             return
         if now_s >= self._warned_until_s:
             self._warned_until_s = now_s + _WARNING_INTERVAL_S
@@ -88,6 +97,40 @@ class EventQueues:
                 backlog,
             )
         raise EventQueueError(f"The backlog of the event target {target} is full. Try again later.")
+
+    def _backlog(self, environ: Environ, target: str) -> int:
+        until_s, backlog = self._backlogs.get(target, (0.0, 0))
+        if (now_s := self._services.clock.monotonic()) >= until_s:
+            self._backlogs[target] = now_s + BACKLOG_CACHED_S, backlog
+            backlog = self.entries(environ, target, "", 1)[1]
+            self._backlogs[target] = now_s + BACKLOG_CACHED_S, backlog
+        return backlog
+
+    def offer(self, target: str, event: ObjectEvent) -> None:
+        if target not in self._offers:
+            store = partial(self._store_offers, target)
+            self._offers[target] = BackgroundBatches(f"access events for {target}", store, _GATHER_S)
+        self._offers[target].add(event)
+
+    def flush(self) -> None:
+        """Waits briefly for the events that are being stored in the background."""
+        self.watches.flush()
+        for batches in list(self._offers.values()):
+            batches.wait(shutdown.TIMEOUT_S)
+
+    def _store_offers(self, target: str, events: list[ObjectEvent]) -> None:
+        """Reads get only half of the backlog, so that they never cause a change to be refused or its event dropped."""
+        accounts = {event.account: event for event in events}
+        served = {account for account, event in accounts.items() if self.new_entry({}, target, event) is not None}
+        rows = [self._entry(target, event).row() for event in events if event.account in served]
+        known = self._targets.get(target)
+        space = len(rows) if known is None or not rows else known.backlog_limit // 2 - self._backlog({}, target)
+        if rows and space > 0:
+            self.store({}, rows[:space])
+            until_s, backlog = self._backlogs.get(target, (0.0, 0))
+            self._backlogs[target] = until_s, backlog + len(rows[:space])
+        if len(rows) > max(space, 0):
+            raise EventQueueError(f"The backlog of the event target {target} is half full.")
 
     def store(self, environ: Environ, rows: Sequence[ContainerUpdate]) -> None:
         headers, body = update_request(rows)
@@ -109,9 +152,14 @@ class EventQueues:
         self._targets_until_s = self._services.clock.monotonic() + TARGETS_CACHED_S
         return registry
 
-    def entries(self, environ: Environ, target: str, marker: str, limit: int) -> tuple[list[QueuedEvent], int]:
+    def watchers(self, environ: Environ, account: str = "") -> list[EventWatcher]:
+        return list(map(watcher_of, self._listing(environ, WATCHERS, {"prefix": account and f"{account}/"})[0]))
+
+    def entries(
+        self, environ: Environ, target: str, marker: str, limit: int, *, prefix: str = ""
+    ) -> tuple[list[QueuedEvent], int]:
         limit = min(limit, self._services.cluster.limits.container_listing_limit)
-        rows, count = self._listing(environ, queue_of(target), {"marker": marker, "limit": limit})
+        rows, count = self._listing(environ, queue_of(target), {"marker": marker, "limit": limit, "prefix": prefix})
         return [self._with_opened_etag(queued_event(target, row)) for row in rows], count
 
     def _with_opened_etag(self, entry: QueuedEvent) -> QueuedEvent:

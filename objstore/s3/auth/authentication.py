@@ -32,9 +32,11 @@ from objstore.s3.auth.payload import (
 )
 from objstore.s3.protocol import checksums
 from objstore.s3.protocol.errors import S3Error, invalid_argument
-from objstore.s3.protocol.query import merge_headers, query_of
+from objstore.s3.protocol.query import EVENT_LIST, merge_headers, query_of
 from objstore.s3.settings import S3Settings
 
+AUTHENTICATION = "objstore.s3.authentication"
+"""The environ key of the Authentication, in a request whose response checks its access key again."""
 _CONTENT_SHA256 = "HTTP_X_AMZ_CONTENT_SHA256"
 _TOKEN = "HTTP_X_AMZ_SECURITY_TOKEN"
 _URL_SIGNATURE = frozenset({"X-Amz-Algorithm", "X-Amz-Signature", "AWSAccessKeyId", "Signature"})
@@ -98,6 +100,13 @@ class Authentication:
             )
         return self._version_2(environ, authorization, query, now_s, bucket_of_host)
 
+    def still_valid(self, key: AccessKey, environ: Environ, now_s: float) -> AccessKey:
+        """Returns the present state of the key that has signed a request. Raises S3Error if it is no longer valid."""
+        found = self._key(wsgi_of(key.id), environ.get(_TOKEN), now_s)
+        if not hmac.compare_digest(found.secret.encode(), key.secret.encode()):
+            raise S3Error("SignatureDoesNotMatch")
+        return found
+
     def signed_for_sts(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
         """Verifies an STS request together with its body, and returns the key that signed it. Raises S3Error."""
         return self.signed_for_query(environ, body, now_s, "sts")
@@ -158,7 +167,15 @@ class Authentication:
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = signature_v4.string_to_sign(claim, canonical)
-        _compare(signature_v4.signature(key.secret, claim, text), claim, text, canonical)
+        try:
+            _compare(signature_v4.signature(key.secret, claim, text), claim, text, canonical)
+        except S3Error:
+            if EVENT_LIST not in query_of(environ).values:
+                raise
+            # MinIO's client for Go signs the event types in the order in which it sends them.
+            canonical = signature_v4.canonical_request(claim, environ, content, sorts_values=False)
+            text = signature_v4.string_to_sign(claim, canonical)
+            _compare(signature_v4.signature(key.secret, claim, text), claim, text, canonical)
         signer = None
         if content in SIGNED_CHUNKS:
             chunk_key = signature_v4.signing_key(key.secret, claim.date, claim.region)

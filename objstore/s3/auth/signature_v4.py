@@ -147,8 +147,13 @@ def _stamp_of_date(text: str) -> str:
         return ""
 
 
-def canonical_request(claim: ClaimV4, environ: MutableMapping[str, Any], payload_hash: str) -> str:
-    """Returns the canonical request. Raises S3Error if Host or an x-amz-* header is not signed."""
+def canonical_request(
+    claim: ClaimV4, environ: MutableMapping[str, Any], payload_hash: str, *, sorts_values: bool = True
+) -> str:
+    """Returns the canonical request. Raises S3Error if Host or an x-amz-* header is not signed.
+
+    sorts_values: Whether the values of a repeated parameter are sorted, as AWS specifies, or stay in their order.
+    """
     signed = _keys_of(claim.signed_headers)
     if "HTTP_HOST" not in signed:
         raise S3Error("AccessDenied", "Host must be among the signed headers.", {"HeadersNotSigned": "host"})
@@ -164,7 +169,7 @@ def canonical_request(claim: ClaimV4, environ: MutableMapping[str, Any], payload
         (
             environ["REQUEST_METHOD"],
             encoded(path.encode("latin-1"), "/"),
-            _canonical(query) if query.parameters else "",
+            _canonical(query, sorts_values) if query.parameters else "",
             "".join(lines),
             ";".join(claim.signed_headers),
             payload_hash,
@@ -203,12 +208,13 @@ def canonical_query(query: str) -> str:
     return _canonical(Query.parse(query))
 
 
-def _canonical(query: Query) -> str:
-    pairs = sorted(
+def _canonical(query: Query, sorts_values: bool) -> str:
+    pairs = [
         (encoded(name.encode("latin-1")), encoded(value.encode("latin-1")))
         for name, value, _ in query.parameters
         if name != "X-Amz-Signature"
-    )
+    ]
+    pairs.sort(key=None if sorts_values else lambda pair: pair[0])
     return "&".join([f"{name}={value}" for name, value in pairs])
 
 

@@ -126,7 +126,10 @@ def _with_actions(rule: LifecycleRule, element: Element) -> LifecycleRule:
             raise S3Error("MalformedXML", "Expiration must have one of Days, Date and ExpiredObjectDeleteMarker.")
     if (action := element.find("NoncurrentVersionExpiration")) is not None:
         kept = _integer(action, "NewerNoncurrentVersions", 1, KEPT_VERSIONS_MAX)
-        rule = replace(rule, noncurrent_days=_required_days(action, "NoncurrentDays"), kept_versions=kept)
+        # As in MinIO, the number of versions is enough.
+        has_days = kept is None or action.find("NoncurrentDays") is not None
+        days = _required_days(action, "NoncurrentDays") if has_days else None
+        rule = replace(rule, noncurrent_days=days, kept_versions=kept)
     if (action := element.find("AbortIncompleteMultipartUpload")) is not None:
         rule = replace(rule, abort_days=_required_days(action, "DaysAfterInitiation"))
     return rule

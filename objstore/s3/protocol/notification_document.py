@@ -5,7 +5,7 @@ See docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketNotificationConfigurati
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from itertools import combinations
 from xml.etree.ElementTree import Element
 
@@ -20,9 +20,14 @@ RULES_MAX = 100
 _ID_CHARACTERS_MAX = 255
 _FORMS = {f"{form}Configuration": form for form in ("Topic", "Queue", "CloudFunction")}
 _UNSUPPORTED_GROUPS = (
-    "IntelligentTiering", "LifecycleTransition", "ObjectAccessed", "ObjectAcl", "ObjectRestore", "ObjectTagging",
-    "ReducedRedundancyLostObject", "Replication",
+    "IntelligentTiering", "LifecycleTransition", "ObjectAcl", "ObjectRestore", "ObjectTagging", "ObjectTransition",
+    "ReducedRedundancyLostObject", "Replication", "Scanner",
 )  # fmt: skip
+_REPEATED = (
+    "An object key name filtering rule defined with overlapping prefixes, overlapping suffixes, or overlapping "
+    "combinations of prefixes and suffixes for the same event types"
+)
+"""`mc event add --ignore-existing` reports success for an error with this text, so only a needless rule gets it."""
 
 
 def notification_rules_of(body: bytes, new_id: Callable[[], str]) -> list[NotificationRule]:
@@ -35,11 +40,12 @@ def notification_rules_of(body: bytes, new_id: Callable[[], str]) -> list[Notifi
         if first.id == second.id:
             raise invalid_argument("Id", first.id, "The Ids of notification rules must be unique.")
         if first.overlaps(second):
+            repeated = f" {_REPEATED} adds nothing." if second.repeats(first) else ""
             raise invalid_argument(
                 "Id",
                 second.id,
-                f"Configuration is ambiguously defined. The rules {first.id!r} and {second.id!r} have an event type in "
-                "common, and their prefixes and suffixes overlap.",
+                f"Configuration is ambiguously defined. The rules {first.id!r} and {second.id!r} have the target and "
+                f"an event type in common, and their prefixes and suffixes overlap.{repeated}",
             )
     return rules
 
@@ -52,7 +58,7 @@ def render_notification_rules(rules: Sequence[NotificationRule]) -> bytes:
 def _rule(element: Element, new_id: Callable[[], str]) -> NotificationRule:
     form = _FORMS[element.tag]
     rule_id, arn = element.findtext("Id") or new_id(), text_in(element, form)
-    types = tuple(dict.fromkeys(_event_type((each.text or "").strip()) for each in element.findall("Event")))
+    types = tuple(dict.fromkeys(event_type((each.text or "").strip()) for each in element.findall("Event")))
     if arn is None or not types:
         raise S3Error("MalformedXML", f"{element.tag} must contain {form} and at least one Event.")
     if len(rule_id) > _ID_CHARACTERS_MAX:
@@ -63,10 +69,14 @@ def _rule(element: Element, new_id: Callable[[], str]) -> NotificationRule:
     return NotificationRule(rule_id, arn, types, conditions.get("prefix"), conditions.get("suffix"), form)
 
 
-def _event_type(name: str) -> str:
-    if name in EVENT_TYPES:
+def event_type(name: str, known: Container[str] = EVENT_TYPES) -> str:
+    """Returns the name of a supported event type. Raises S3Error."""
+    if name in known:
         return name
-    supported = "s3:ObjectCreated:*, s3:ObjectRemoved:* and s3:LifecycleExpiration:* (in mc: --event put,delete)"
+    supported = (
+        "s3:ObjectCreated:*, s3:ObjectRemoved:*, s3:ObjectAccessed:* and s3:LifecycleExpiration:* (in mc: put, delete "
+        "and get)"
+    )
     if name.removeprefix("s3:").partition(":")[0] in _UNSUPPORTED_GROUPS:
         raise not_implemented(f"the event type {name[:64]}, only {supported}")
     raise invalid_argument("Event", name, f"The event is not supported for notifications. The types are {supported}.")

@@ -17,6 +17,8 @@ from objstore.core.http.headers import UNDERSCORE, environ_key, lowered
 from objstore.http.protocol.head import FIELD_NAME
 from objstore.s3.protocol.errors import S3Error, invalid_argument
 
+EVENT_LIST = "events"
+"""The one parameter that may be repeated. The order of its values means nothing (s3/operations/watching.py)."""
 _PARSED = "objstore.s3.protocol.query"
 _MERGED = "objstore.s3.merged_headers"
 _HEADER_PREFIX = "x-amz-"
@@ -63,7 +65,7 @@ class Query(NamedTuple):
             return
         first: dict[str, str] = {}
         for name, value, _ in self.parameters:
-            if first.setdefault(name, value) != value:
+            if first.setdefault(name, value) != value and name != EVENT_LIST:
                 raise _invalid(name, "is given twice with different values")
 
 

@@ -36,6 +36,9 @@ _TAG = _texts("Key Value")
 _CONDITIONS = _texts("Prefix ObjectSizeGreaterThan ObjectSizeLessThan")
 _EVENT_HOLDS = Unsupported("event holds")
 _MFA_DELETE = Unsupported("MfaDelete", ("", "Disabled"))
+_ALL_VERSIONS = Unsupported(
+    "removing all versions at once; use NoncurrentVersionExpiration (in mc: --noncurrent-expire-days)", ("false",)
+)
 _DIRECTORY_BUCKETS = Unsupported("directory buckets")
 
 SCHEMAS: Mapping[str, Schema] = {
@@ -66,7 +69,8 @@ SCHEMAS: Mapping[str, Schema] = {
         "Rule*": {
             **_texts("ID Status Prefix"),
             "Filter": {**_CONDITIONS, "Tag": _TAG, "And": {**_CONDITIONS, "Tag*": _TAG}},
-            "Expiration": _texts("Days Date ExpiredObjectDeleteMarker"),
+            "Expiration": {**_texts("Days Date ExpiredObjectDeleteMarker"), "ExpiredObjectAllVersions": _ALL_VERSIONS},
+            "DelMarkerExpiration": _ALL_VERSIONS,
             "NoncurrentVersionExpiration": _texts("NoncurrentDays NewerNoncurrentVersions"),
             "AbortIncompleteMultipartUpload": _texts("DaysAfterInitiation"),
             # The parser refuses transitions, after it has validated their dates.

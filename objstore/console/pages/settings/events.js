@@ -15,6 +15,7 @@ const GROUPS = {
     "s3:ObjectCreated:*": "An object is created",
     "s3:ObjectRemoved:*": "An object is removed",
     "s3:LifecycleExpiration:*": "An object expires",
+    "s3:ObjectAccessed:*": "An object is read",
 };
 
 /** @type {Feature["state"]} */
@@ -32,8 +33,8 @@ export async function edit(account, bucket, saved) {
     rules.addButton.hidden = targets.length === 0;
     const notes =
         targets.length > 0
-            ? [element("p", { class: "faint" }, "Each rule sends events to one target. Two rules must not match the same event.")]
-            : [element("p", {}, "This bucket has no target for events. Only the cluster's operator can add one."), commandText("objstore events add DIR NAME URL", "The operator's command, on a node")];
+            ? [element("p", { class: "faint" }, "Each rule sends events to one target. Two rules with the same target must not match the same event.")]
+            : [element("p", {}, "This bucket has no target for events. Only the cluster's operator can add one."), commandText("objstore events add DIR NAME URL", "The operator's command")];
     const command = commandNote(async () =>
         rules.xml() === before ? [] : aws(account, bucket, "s3api", "put-bucket-notification-configuration", "--bucket", bucket, "--notification-configuration", "file://events.json"),
     );

@@ -80,7 +80,7 @@ class BucketScan:
             for rule in rules.enabled
             if rule.days is not None
             or (rule.date_s is not None and rule.date_s <= planner.now_s)
-            or (bucket.has_versions and (rule.removes_markers or rule.noncurrent_days is not None))
+            or (bucket.has_versions and (rule.removes_markers or rule.removes_versions))
         ]
         for prefix in covering_prefixes(for_objects):
             for key, current, versions in listed_keys(remover.listings, bucket, prefix):

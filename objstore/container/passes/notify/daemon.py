@@ -18,6 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from objstore.config.settings import reads
+from objstore.container.passes.notify.abandoned import remove_abandoned
 from objstore.container.passes.notify.addresses import unseal
 from objstore.container.passes.notify.delivery import RETRY_MAX_S, TargetDelivery
 from objstore.container.passes.notify.senders.interface import EventSender
@@ -34,11 +35,13 @@ from objstore.http.wsgi.internal_client import InternalClient
 from objstore.ring.reload import ReloadingRing
 from objstore.runtime import green
 from objstore.runtime.clock import Clock
-from objstore.wire.event_queue import DeliveryReport, TargetRegistry, report_row
+from objstore.wire.event_queue import INBOXES, DeliveryReport, TargetRegistry, report_row
 
 REPORT_S = 20.0
 TAKEOVER_S = 60.0
 """The age of the last report, beyond one interval, at which the next node in the order takes over."""
+SWEEP_S = 60.0
+"""The time between two removals of the rows that watchers have left."""
 _FILTERS = ("slo", "versioned_writes", "symlink")
 _log = logging.getLogger("objstore.container-notifier")
 
@@ -89,6 +92,7 @@ class ContainerNotifier:
     _first_seen_s: dict[str, float] = field(default_factory=dict, init=False)
     _backlogs: list[EventBacklog] = field(default_factory=list, init=False)
     _has_reported: bool = field(default=True, init=False)
+    _sweep_s: float = field(default=0.0, init=False)
 
     def jobs(self, scope: PassScope) -> Iterator[PassJob]:
         yield PassJob("targets", "")
@@ -113,12 +117,23 @@ class ContainerNotifier:
             except EventQueueError as error:
                 _log.warning("target=%s problem=%r: the backlog cannot be reported", name, str(error))
                 counts[FAILURES] += 1
+        self._sweep(environ, counts)
         return +counts
 
     def finished(self, report: PassReport) -> Mapping[str, object]:
         """Returns the backlogs of this node's targets, for metrics and `objstore status`."""
         is_needed, self._has_reported = bool(self._backlogs) or self._has_reported, bool(self._backlogs)
         return {EVENT_TARGETS: [each._asdict() for each in self._backlogs]} if is_needed else {}
+
+    def _sweep(self, environ: Environ, counts: Counter[str]) -> None:
+        if self.clock.monotonic() < self._sweep_s or self.rank(INBOXES):
+            return
+        self._sweep_s = self.clock.monotonic() + SWEEP_S
+        try:
+            counts["abandoned"] += remove_abandoned(environ, self.clock.now())
+        except EventQueueError as error:
+            _log.warning("problem=%r: the rows of former watchers cannot be removed; will retry", str(error))
+            counts[FAILURES] += 1
 
     def _report(self, environ: Environ, delivery: TargetDelivery, last: DeliveryReport | None) -> None:
         """Measures a target's backlog, and renews the report in the registry. Raises EventQueueError."""

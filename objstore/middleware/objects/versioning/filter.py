@@ -62,6 +62,8 @@ class VersionedWrites:
             return self._app(environ, start_response)
         requested: ObjectCall | None = environ.get(keys.OBJECT_CALL)
         if requested is None and path.obj is None:
+            if method in ("PUT", "DELETE"):
+                start_response = partial(self._noting_change, environ, path, start_response)
             return self._container(environ, start_response, path, method)
         operation = requested or _OPERATIONS.get(method)
         if operation is None:
@@ -80,6 +82,14 @@ class VersionedWrites:
         assert path.account is not None and path.container is not None
         infos: InfoService = environ[keys.INFO]
         return infos.container(environ, path.account, path.container)
+
+    def _noting_change(
+        self, environ: Environ, path: ClientPath, start_response: StartResponse, status: str, *rest: object
+    ) -> object:
+        """Starts the response to a container's PUT or DELETE, after reporting a container that is new or gone."""
+        if status.startswith(("201", "204")):
+            self._objects.note_bucket_change(environ, path)
+        return start_response(status, *rest)
 
     def _container(
         self, environ: Environ, start_response: StartResponse, path: ClientPath, method: str

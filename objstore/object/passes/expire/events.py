@@ -10,6 +10,7 @@ import logging
 
 from objstore.core.events import rules
 from objstore.core.events.record import ObjectEvent, event_time
+from objstore.core.events.watchers import marks_in
 from objstore.core.names import is_reserved
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -27,7 +28,7 @@ class ExpiryEvents:
         self._clock = clock
 
     def publish(self, task: ExpiryTask) -> bool:
-        """Queues the event of a deleted object if a rule matches it. Returns False if this must be tried again."""
+        """Queues the event of a deleted object for its rules and watchers. Returns False if it must be tried again."""
         if is_reserved(task.container):
             return True
         environ = self._client.services()
@@ -36,18 +37,19 @@ class ExpiryEvents:
             return info.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
         # An unconditional task is a deletion that a client has deferred, such as that of a large object's segments.
         name = rules.DELETE if task.is_unconditional else rules.EXPIRED
+        queues: EventService = environ[EVENTS]
+        now = self._clock.now()
+        event = ObjectEvent(name, task.account, task.container, task.obj, "", task.at.internal, event_time(now))
+        event = event._replace(request=environ[keys.TRANSACTION_ID])
         try:
-            rule = rules.matching_rule(info.sysmeta, name, task.obj)
-            if rule is None:
-                return True
-            time, request = event_time(self._clock.now()), environ[keys.TRANSACTION_ID]
-            event = ObjectEvent(name, task.account, task.container, task.obj, rule.id, task.at.internal, time)
-            queues: EventService = environ[EVENTS]
-            entry = queues.new_entry(environ, rule.target, event._replace(request=request))
-            if entry is not None:
-                queues.check_space(environ, rule.target)
-                queues.store(environ, [entry.row()])
+            for rule in rules.matching_rules(info.sysmeta, name, task.obj):
+                entry = queues.new_entry(environ, rule.target, event._replace(rule=rule.id))
+                if entry is not None:
+                    queues.check_space(environ, rule.target)
+                    queues.store(environ, [entry.row()])
         except (EventQueueError, ValueError) as error:
             _log.warning("path=%r problem=%r: the event of the expiry is not queued; will retry", task.path, str(error))
             return False
+        if marks := marks_in(info.sysmeta, now.seconds):
+            queues.watches.publish(marks, event, waits=True)
         return True

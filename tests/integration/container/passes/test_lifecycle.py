@@ -55,6 +55,16 @@ def object_requests(world):
 # What is removed
 
 
+def test_a_rule_without_days_keeps_only_the_newest_noncurrent_versions(world):
+    bucket = world.bucket(rule(noncurrent(None, kept=2)), versioning="Enabled")
+    versions = [world.put(bucket, "k") for _ in range(5)]
+    assert b"NoncurrentDays" not in world.s3("GET", bucket, query=LIFECYCLE).body
+    world.run(bucket, days=0)
+    assert world.versions(bucket) == versions[:1:-1]
+    world.run(bucket, days=1000)
+    assert world.versions(bucket) == versions[:1:-1]
+
+
 def test_objects_of_both_apis_expire_by_age_prefix_size_and_tag(world):
     bucket = world.bucket(
         rule(expire(2), prefix("logs/")),

@@ -36,6 +36,25 @@ def test_rules_must_not_overlap(first, second, is_allowed):
             parse(*rules)
 
 
+def test_rules_with_different_targets_may_overlap():
+    assert len(parse(queue_rule(ARN), queue_rule("arn:minio:sqs::other:webhook"))) == 2
+
+
+@pytest.mark.parametrize(
+    ("second", "adds_nothing"),
+    [
+        ({"prefix": "a/", "events": CREATED}, True),
+        ({"prefix": "a/b", "events": PUT}, True),
+        ({"events": CREATED}, False),
+        ({"prefix": "a/", "events": CREATED + REMOVED}, False),
+    ],
+)
+def test_only_a_rule_that_adds_nothing_gets_the_error_that_mc_can_ignore(second, adds_nothing):
+    with pytest.raises(S3Error) as caught:
+        parse(queue_rule(ARN, CREATED, prefix="a/"), queue_rule(ARN, **second))
+    assert ("An object key name filtering rule defined with overlapping" in caught.value.message) == adds_nothing
+
+
 @pytest.mark.parametrize(
     ("rules", "code"),
     [
@@ -49,7 +68,7 @@ def test_rules_must_not_overlap(first, second, is_allowed):
         ([queue_rule(ARN, prefix="é" * 513)], "InvalidArgument"),
         ([queue_rule(ARN, PUT, "same"), queue_rule(ARN, REMOVED, "same")], "InvalidArgument"),
         ([queue_rule(ARN, prefix=f"{number}/") for number in range(101)], "InvalidArgument"),
-        ([queue_rule(ARN, ["s3:ObjectAccessed:*"])], "NotImplemented"),
+        ([queue_rule(ARN, ["s3:Replication:*"])], "NotImplemented"),
         (["<EventBridgeConfiguration/>"], "NotImplemented"),
     ],
 )

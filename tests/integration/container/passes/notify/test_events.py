@@ -225,6 +225,18 @@ def test_the_expirer_keeps_its_entry_until_the_event_is_stored(tmp_path):
         assert sorted(summary(world.deliver())) == [("LifecycleExpiration:Delete", key) for key in "ab"]
 
 
+def test_every_target_whose_rule_matches_gets_the_event(nodes):
+    first, second = EventWorld(nodes), EventWorld(nodes)
+    bucket = first.s3.bucket()
+    assert first.notify(bucket, queue_rule(first.target.arn), queue_rule(second.target.arn, prefix="b")).status == 200
+    first.put(bucket, "a")
+    first.s3.swift.put(f"{ACCOUNT}/{bucket}/b", chunks=[b"12", b"3"])
+    assert first.s3("PUT", bucket, "b", headers={"if-none-match": "*"}).status == 412
+    assert [(each["key"], each["size"]) for each in objects(first.deliver())] == [("a", 1), ("b", 3)]
+    assert [(each["key"], each["size"]) for each in objects(second.deliver())] == [("b", 3)]
+    assert first.queued() == second.queued() == []
+
+
 def test_rules_are_returned_and_name_only_targets_that_serve_the_account(nodes):
     other, world = EventWorld(nodes, accounts=("AUTH_b",)), EventWorld(nodes, accounts=("AUTH_a",))
     bucket = world.s3.bucket()
