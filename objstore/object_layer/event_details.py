@@ -116,7 +116,7 @@ def event_of(request: ObjectRequest, name: str, rule: str, now: Timestamp) -> Ob
         return event
     length = environ.get(environ_key(_SLO_SIZE)) or environ.get("CONTENT_LENGTH") or ""
     etag = environ.get(_MULTIPART_ETAG) or environ.get(environ_key(_SLO_ETAG))
-    return event._replace(size=int(length) if length.isdigit() else None, etag=etag)
+    return event._replace(size=int(length[:18]) if length.isdigit() else None, etag=etag)
 
 
 def with_client(event: ObjectEvent, environ: Environ) -> ObjectEvent:

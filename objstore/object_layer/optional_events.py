@@ -37,7 +37,7 @@ _OF_S3_READS = {
 def is_long_upload(environ: Environ) -> bool:
     """Returns whether a watcher may well appear while the request's body arrives."""
     length = environ.get("CONTENT_LENGTH") or ""
-    return int(length) > _LONG_BODY_BYTES if length.isdecimal() else "HTTP_TRANSFER_ENCODING" in environ
+    return int(length[:18]) > _LONG_BODY_BYTES if length.isdecimal() else "HTTP_TRANSFER_ENCODING" in environ
 
 
 def watched(

@@ -88,7 +88,7 @@ def _authorize(call: S3Call) -> None:
 def _authorization(objects: ObjectService, request: ObjectRequest) -> SubResponse:
     """Takes the place of a bucket's HEAD, so that the repeated checks send nothing to its servers."""
     denied = denial(Request(request.environ), request.info.read_acl, request.info)
-    return request.respond(denied or Response(HTTPStatus.NO_CONTENT))
+    return request.respond(denied or Response(HTTPStatus.NO_CONTENT if request.info.exists else HTTPStatus.NOT_FOUND))
 
 
 class _EventStream:
