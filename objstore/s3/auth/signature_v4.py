@@ -208,7 +208,7 @@ def canonical_query(query: str) -> str:
     return _canonical(Query.parse(query))
 
 
-def _canonical(query: Query, sorts_values: bool) -> str:
+def _canonical(query: Query, sorts_values: bool = True) -> str:
     pairs = [
         (encoded(name.encode("latin-1")), encoded(value.encode("latin-1")))
         for name, value, _ in query.parameters

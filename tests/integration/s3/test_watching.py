@@ -20,15 +20,21 @@ from objstore.runtime import green
 from objstore.s3.operations import watching
 from objstore.wire.event_queue import INBOXES, target_row, watcher_row
 from tests.s3.signing import Signer, sha256
+from tests.support import storage_nodes
 from tests.support.both_apis import HOST, Site
 from tests.support.events import notification, queue_rule
 from tests.support.iam import OWNER, Iam, allow, deny, new_name, policy
-from tests.support.storage_nodes import StorageNodes, eventually, make_environ
+from tests.support.storage_nodes import StorageNodes, make_environ
 
 CHANGES = "events=s3:ObjectCreated:*&events=s3:ObjectRemoved:*"
 READS = "events=s3:ObjectAccessed:*"
 LISTEN = "s3:ListenBucketNotification"
 ETAG = hashlib.md5(b"hello").hexdigest()
+
+
+def eventually(condition, what):
+    """Pauses between attempts, because the clock of the timers stands still while a condition sends requests."""
+    storage_nodes.eventually(lambda: condition() or green.sleep(0.02), what)
 
 
 class Proxy(Site):
@@ -251,7 +257,6 @@ def test_the_number_of_listeners_and_their_memory_are_bounded(here, listen, monk
 
 def test_leases_and_marks_are_renewed(here, there, listen, monkeypatch):
     monkeypatch.setattr(watch_inbox, "_RENEWAL_S", 0.0)
-    monkeypatch.setattr(event_watches, "MARK_S", 4.0)
     bucket = here.bucket()
     listener = listen(f"/{bucket}?{CHANGES}")
 
@@ -259,7 +264,7 @@ def test_leases_and_marks_are_renewed(here, there, listen, monkeypatch):
         return here.system.head(f"/v1/AUTH_main/{bucket}").headers[f"x-container-sysmeta-{WATCHED}"]
 
     (first,), first_mark = here.watchers(), mark()
-    monkeypatch.setattr(event_watches, "MARK_S", 300.0)
+    monkeypatch.setattr(event_watches, "MARK_S", 10 * event_watches.MARK_S)
     eventually(lambda: here.watchers()[0].until_s > first.until_s and mark() != first_mark, "both are renewed")
     there.s3(OWNER, "PUT", f"/{bucket}/k")
     assert listener.until("k") == []
