@@ -6,6 +6,7 @@ import os
 import pytest
 
 from tests.cluster.test_events import PATIENCE_S, Site
+from tests.cluster.test_watching import listening
 from tests.support.cluster import until
 from tests.support.events import Webhook
 from tests.support.importing import VERSIONING, ok, put_setting
@@ -71,3 +72,26 @@ def test_the_queue_has_no_etag_of_an_encrypted_object_and_targets_get_none_for_a
     for record in hook.records:
         name = record["s3"]["bucket"]["name"], record["s3"]["object"]["key"]
         assert record["s3"]["object"].get("eTag") == (None if name[1].startswith("customer") else etags[name]), name
+
+
+def test_reads_and_listeners_leave_no_etag_of_an_encrypted_object_either(tmp_path):
+    site = Site(tmp_path, nodes=1, replicas=1)
+    with Webhook() as hook, site.cluster:
+        hook.status = 503
+        site.connect("box", hook.url)
+        assert site.rules("set", "box", "--target", "box", "--id", "all", "--event", "accessed")[0] == 0
+        with listening(site.cluster, site.s3.signer, "/box?events=s3:ObjectCreated:*") as (keys, _):
+            for mode, headers in MODES.items():
+                ok(site.s3.put(f"/box/{mode}", mode.encode(), headers))
+                ok(site.s3.get(f"/box/{mode}", headers if mode == "customer" else {}))
+            until(lambda: keys == list(MODES) and site.listed()["box"]["backlog"] == 4, "all are stored", PATIENCE_S)
+        files = [
+            path.read_bytes() for path in site.cluster.directory.root.rglob("containers/*/*/*/*") if path.is_file()
+        ]
+        queues = b"".join(content for content in files if b"application/x-event" in content)
+        etags = {mode: hashlib.md5(mode.encode()).hexdigest() for mode in MODES}
+        assert [mode for mode, etag in etags.items() if etag.encode() in queues] == ["plain"]
+        hook.status = 200
+        until(lambda: len(hook.records) >= 4, "all events arrive", PATIENCE_S)
+    shown = {each["s3"]["object"]["key"]: each["s3"]["object"].get("eTag") for each in hook.records}
+    assert shown == etags | {"customer": None}

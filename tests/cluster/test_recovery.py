@@ -177,7 +177,7 @@ def test_an_event_target_reaches_a_node_that_was_down_and_comes_back_from_the_dr
         for node in peers:
             node.stop()
         code, output, _ = objstore("config", "get", first.directory.root)
-        assert code == 0 and "the event targets can be read only from a running cluster" in output
+        assert code == 0 and "the event targets cannot be read: this node is stopped" in output
         for node in peers:
             node.lose_directory()
         start(peers, "d1", "d2")

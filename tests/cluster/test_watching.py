@@ -10,19 +10,20 @@ import pytest
 
 from objstore.admin.event_targets import EventTargets
 from tests.cluster.test_configuration import done, first_decision, s3, three_peers
+from tests.cluster.test_events import Site
 from tests.s3.signing import Signer, sha256
 from tests.support.cluster import PATIENCE_S, until
+from tests.support.lifecycle import configuration, expire, prefix, rule
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
-TARGET = "/box?events=s3:ObjectCreated:*&events=s3:LifecycleExpiration:*"
 
 
 @contextmanager
-def listening(machine, signer):
+def listening(machine, signer, target="/box?events=s3:ObjectCreated:*"):
     """Yields the keys of the events so far, and a thread that ends with the response. An error is added as a key."""
     connection, keys = http.client.HTTPConnection(*machine.address, timeout=4 * PATIENCE_S), []
     host = {"host": "{}:{}".format(*machine.address)}
-    connection.request("GET", TARGET, headers=host | signer.header("GET", TARGET, host, sha256(b""), time.time()))
+    connection.request("GET", target, headers=host | signer.header("GET", target, host, sha256(b""), time.time()))
     socket, response = connection.sock, connection.getresponse()
     assert response.status == 200, response.read()
 
@@ -87,3 +88,18 @@ def test_a_listener_hears_every_node_and_ends_with_its_client_its_key_and_its_pr
             until(lambda: remaining == ["without-a-node"], "the event arrives while a node is down")
         for machine in peers:
             machine.assert_no_traceback()
+
+
+def test_a_listener_for_removals_hears_both_expiry_daemons(tmp_path):
+    site = Site(tmp_path, nodes=1, replicas=1)
+    site.cluster.configure("object-expirer", "interval", 1, kind="object")
+    for name in ("interval", "day_seconds"):
+        site.cluster.configure("container-lifecycle", name, 1, kind="container")
+    with site.cluster as cluster:
+        site.s3.put("/box")
+        site.s3.put("/box?lifecycle", configuration(rule(expire(1), prefix("old"))))
+        with listening(cluster, site.s3.signer, "/box?events=s3:ObjectRemoved:*") as (keys, _):
+            site.s3.put("/box/old", b"x")
+            headers = {"x-auth-token": cluster.token("ann:user"), "x-delete-after": "2"}
+            assert cluster.raw_request("PUT", "/v1/AUTH_ann/box/brief", b"x", headers)[0] == 201
+            until(lambda: set(keys) == {"old", "brief"}, "both expirations arrive", 4 * PATIENCE_S)

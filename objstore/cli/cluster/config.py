@@ -32,6 +32,7 @@ from objstore.config.server import ROLE_PORTS
 from objstore.config.shipped_files import shipped_directory
 from objstore.core.errors import DomainError
 from objstore.node.checks import all_problems
+from objstore.runtime.process import lock
 
 EXAMPLE = """\
 example:
@@ -95,7 +96,8 @@ class _Operations:
     change: Callable[[Mapping[str, str | None]], _Result]
     add_key: Callable[[str], _Result]
     diff: Callable[[], _Result]
-    targets: LocalTargets | RemoteTargets
+    targets: LocalTargets | RemoteTargets | None
+    """None if the node is stopped."""
 
 
 @contextmanager
@@ -111,7 +113,7 @@ def _operations(arguments: argparse.Namespace, terminal: Terminal) -> Iterator[_
                 partial(settings.change_settings, directory, author=author),
                 partial(settings.add_key, directory, author=author),
                 partial(settings.differences, directory),
-                LocalTargets(directory.etc),
+                LocalTargets(directory.etc) if lock.is_held(directory.run) else None,
             )
     except BrokenPipeError:
         raise
@@ -131,6 +133,8 @@ def _remote(console: ConsoleClient) -> _Operations:
 
 def _event_targets(cluster: _Operations) -> _Result:
     """Returns the settings of the targets. Unlike the other settings, they can be read only from a running cluster."""
+    if cluster.targets is None:
+        return {"event_targets": None, "event_targets_problem": "this node is stopped"}
     try:
         return {"event_targets": [{name: row[name] for name in _OF_TARGETS} for row in cluster.targets.all()]}
     except DomainError as error:
@@ -180,7 +184,7 @@ def _print_settings(result: _Result, arguments: argparse.Namespace) -> Iterator[
         limits = f"backlog limit: {row['backlog_limit']}; when full: {row['when_full']}"
         yield f"event target {row['name']}: {row['address']}; accounts: {', '.join(row['accounts']) or 'all'}; {limits}"
     if "event_targets_problem" in result:
-        yield f"the event targets can be read only from a running cluster: {result['event_targets_problem']}"
+        yield f"the event targets cannot be read: {result['event_targets_problem']}"
 
 
 def _source(row: _Result) -> str:

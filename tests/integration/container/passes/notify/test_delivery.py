@@ -13,13 +13,16 @@ from objstore.container.passes.notify.daemon import ContainerNotifier
 from objstore.container.passes.notify.senders.interface import EventMessage, SendFailure
 from objstore.container.passes.notify.senders.table import sender_for
 from objstore.container.passes.notify.settings import ContainerNotifierSettings
+from objstore.core.events.watchers import EventWatcher
 from objstore.core.info import ContainerInfo
 from objstore.core.limits import Limits
 from objstore.http.wsgi.environ import INFO
+from objstore.http.wsgi.events import EVENTS
 from objstore.middleware.objects.versioning.filter import VersionedWrites
 from objstore.middleware.objects.versioning.settings import VersionedWritesSettings
 from objstore.proxy.filter_services import event_queues
 from objstore.runtime.clock import SystemClock
+from objstore.wire.event_queue import INBOXES, watcher_row
 from tests.support.certificates import make_authority
 from tests.support.events import EventWorld, Webhook, summary
 from tests.support.storage_nodes import FILES, ProxyClient, StorageNodes
@@ -195,6 +198,19 @@ def test_the_next_node_takes_over_only_while_the_first_does_not_report(tmp_path,
         assert [delivers(second), delivers(first), delivers(second)] == [True, True, False]
         for worker in first._workers.values():
             worker.task.kill()
+
+
+def test_the_first_node_removes_a_watcher_whose_lease_has_long_ended(tmp_path):
+    with StorageNodes(tmp_path, nodes=1, replicas=1) as nodes:
+        client, settings = EventWorld(nodes).client, ContainerNotifierSettings.from_pairs({})[0]
+        environ = client.services()
+        environ[EVENTS].store(environ, [watcher_row(EventWatcher("AUTH_a", "b", (), id="dead", until_s=1e9))])
+        for rank, removed in ((1, 0), (0, 1)):
+            notifier = ContainerNotifier(
+                settings, client, "n", lambda key, rank=rank: rank + (key != INBOXES), None, SystemClock()
+            )
+            assert notifier.run(None)["abandoned"] == removed
+        assert environ[EVENTS].watchers(environ) == []
 
 
 def send(address, timeout_s=20.0):
