@@ -44,7 +44,10 @@ from objstore.core.errors import BadRequest
 
 POLICY_BYTES_MAX = 20_480
 _VERSIONS = ("2008-10-17", "2012-10-17")
-_ELEMENTS = frozenset({"Version", "Id", "Statement"})
+_ELEMENTS = frozenset({"Version", "Id", "ID", "Statement"})
+"""MinIO writes ID for Id."""
+_WITHOUT_RESOURCES = ("admin:", "kms:")
+"""The services for whose actions MinIO's policies name no resource."""
 STATEMENT_FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
 _PRINCIPAL_FIELDS = frozenset({"Principal", "NotPrincipal"})
 _IAM_ARN = re.compile(r"arn:aws(?:-[a-z-]+)?:(iam|sts)::([^:]*):(?:(root)|([a-z-]+)/(.+))")
@@ -307,7 +310,7 @@ def _statement(content: Mapping[str, Any], number: int, bucket: str | None) -> P
     is_for_others = bucket is not None and _is_inverted(content, "Principal")
     if is_for_others and effect == "Allow":
         raise BadRequest("Allow with NotPrincipal is not allowed: it would grant access to anonymous clients.")
-    actions, resources = actions_of(content), patterns_of(content, "Resource")
+    actions, resources = actions_of(content), resources_of(content)
     principals, unmatched = principals_of(
         content["NotPrincipal" if is_for_others else "Principal"] if bucket is not None else _ANY_PRINCIPAL
     )
@@ -335,6 +338,15 @@ def actions_of(content: Mapping[str, Any]) -> PolicyPatterns:
         if _ACTION.fullmatch(action) is None and not _names_any(action.lower(), OF_IDENTITIES):
             raise BadRequest(f"Policy has invalid action: {action[:64]!r}. Write it as SERVICE:ACTION.")
     return PolicyPatterns(tuple(action.lower() for action in actions.patterns), actions.is_inverted)
+
+
+def resources_of(content: Mapping[str, Any]) -> PolicyPatterns:
+    """Returns a statement's resource patterns as they are written. Raises BadRequest."""
+    if content.get("Resource") in (None, []) and "NotResource" not in content:
+        actions = actions_of(content)
+        if not actions.is_inverted and all(each.startswith(_WITHOUT_RESOURCES) for each in actions.patterns):
+            return _ANYTHING
+    return patterns_of(content, "Resource")
 
 
 def identity_keys(actions: PolicyPatterns) -> ConditionKeys:

@@ -77,7 +77,7 @@ def _identity_statement(content: Mapping[str, Any], number: int) -> PolicyStatem
     if "Principal" in content or "NotPrincipal" in content:
         raise BadRequest("An identity policy has no Principal; it applies to the identities that it is attached to.")
     document.check_names(content, document.STATEMENT_FIELDS)
-    given, keys = document.patterns_of(content, "Resource"), document.identity_keys(document.actions_of(content))
+    given, keys = document.resources_of(content), document.identity_keys(document.actions_of(content))
     resources = PolicyPatterns(tuple(_resource(arn, keys) for arn in given.patterns), given.is_inverted)
     return _statement(content, number, frozenset({"*"}), resources)
 

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from difflib import get_close_matches
 
 from objstore.authz.policy.actions import BUCKET_ACTIONS, CHANGES_ACCOUNT, OBJECT_ACTIONS
+from objstore.authz.policy.admin_actions import ADMIN_ACTIONS, ADMIN_SERVICE
 from objstore.authz.policy.aws_actions import (
     ASSUME_ROLE,
     ASSUME_ROLE_WITH_WEB_IDENTITY,
@@ -129,7 +130,10 @@ def _of_actions(
     is_for_buckets = all(_arn(each).startswith(S3_ARN) for each in statement.resources.patterns)
     for pattern, named in by_pattern.items():
         service, _, name = pattern.partition(":")
-        if not named:
+        if pattern.startswith(ADMIN_SERVICE):
+            if not any(matches(pattern, action.lower()) for action in ADMIN_ACTIONS):
+                yield f"there is no action {pattern[:64]}."
+        elif not named:
             if service in OWN_SERVICES or (is_for_buckets and name in _S3_NAMES):
                 similar = get_close_matches(pattern[:64], _ALL_ACTIONS, 1)
                 hint = f" The closest one is {_ALL_ACTIONS[similar[0]]}." if similar else ""
