@@ -90,14 +90,21 @@ class AccessKeys(Protocol):
 
 
 class CombinedAccessKeys:
-    """The access keys of all auth filters in a pipeline."""
+    """The access keys of all auth filters in a pipeline.
+
+    A source's optional method find_chosen() is called last, so a key that a user has chosen never hides another.
+    """
 
     def __init__(self, sources: Sequence[AccessKeys] = ()) -> None:
         self._sources = tuple(sources)
+        self._lookups: tuple[Callable[[str], AccessKey | None], ...] = (
+            *(source.find for source in sources),
+            *(source.find_chosen for source in sources if hasattr(source, "find_chosen")),
+        )
 
     def find(self, key_id: str) -> AccessKey | None:
-        for source in self._sources:
-            found = source.find(key_id)
+        for lookup in self._lookups:
+            found = lookup(key_id)
             if found is not None:
                 return found
         return None

@@ -165,10 +165,8 @@ def _identity_refusal(
     if denying is not None:
         return IDENTITY_POLICY, (denying.name,)
     missing = [asked for asked, each, found in judged if found is None and each.granted_by is not GrantedBy.DEFAULT]
-    if principal.boundary is not None:
-        beyond = [asked.action for asked in missing if not principal.boundary.verdict(asked)]
-        if beyond:
-            return BOUNDARY, beyond
+    if missing and (beyond := [asked.action for asked in missing if not principal.is_within_boundaries(asked)]):
+        return BOUNDARY, beyond
     return NO_IDENTITY_POLICY if missing and not principal.is_external and account != principal.account else None
 
 

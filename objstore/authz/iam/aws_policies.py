@@ -1,4 +1,4 @@
-"""The AWS-managed policies that every account can attach, reduced to the services of this store.
+"""The policies that every account can attach: AWS's, reduced to the services of this store, and MinIO's.
 
 Source: docs.aws.amazon.com/aws-managed-policy/latest/reference/policy-list.html
 """
@@ -18,6 +18,23 @@ def _policy(effect: str, *actions: str) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]}, indent=2)
 
 
+def _of_minio(*groups: tuple[str, ...]) -> str:
+    """Returns a policy with one Allow for each group of actions. Only actions of S3 have a resource."""
+    statements = [
+        {"Effect": "Allow", "Action": actions} | ({"Resource": ["arn:aws:s3:::*"]} if "s3:" in actions[0] else {})
+        for actions in groups
+    ]
+    return json.dumps({"Version": "2012-10-17", "Statement": statements}, indent=2)
+
+
+_DIAGNOSTICS = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerInfo ServerTrace TopLocksInfo"
+MINIO_POLICIES: Mapping[str, str] = {
+    "consoleAdmin": _of_minio(("admin:*",), ("kms:*",), ("s3:*",)),
+    "diagnostics": _of_minio(tuple(f"admin:{name}" for name in _DIAGNOSTICS.split())),
+    "readonly": _of_minio(("s3:GetBucketLocation", "s3:GetObject")),
+    "readwrite": _of_minio(("s3:*",)),
+    "writeonly": _of_minio(("s3:PutObject",)),
+}
 AWS_POLICIES: Mapping[str, str] = {
     "AdministratorAccess": _policy("Allow", "*"),
     "AmazonS3FullAccess": _policy("Allow", "s3:*"),
@@ -26,5 +43,6 @@ AWS_POLICIES: Mapping[str, str] = {
     "IAMFullAccess": _policy("Allow", "iam:*"),
     "IAMReadOnlyAccess": _policy("Allow", *_IAM_READS),
     "ReadOnlyAccess": _policy("Allow", *_S3_READS, *_IAM_READS),
+    **MINIO_POLICIES,
 }
 """The document of each policy, by name."""

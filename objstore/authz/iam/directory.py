@@ -12,10 +12,11 @@ import base64
 import hashlib
 import json
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from objstore.authz.iam.aws_policies import AWS_POLICIES, AWS_POLICY_ARN
+from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.principal import ExternalUser, IamPrincipal
 from objstore.authz.policy.bindings import bound
 from objstore.authz.policy.condition_keys import PRINCIPAL_TAG
@@ -45,10 +46,25 @@ class IamEntry:
 
 
 @dataclass(slots=True)
+class ServiceAccount:
+    """What distinguishes a service account from its user's other keys.
+
+    policy: The policy that narrows the user's permissions, or ''.
+    until_s: The time at which the key expires, or None.
+    """
+
+    name: str = ""
+    description: str = ""
+    policy: str = ""
+    until_s: int | None = None
+
+
+@dataclass(slots=True)
 class IamAccessKey:
     secret: str = field(repr=False)
     created_s: int
     is_active: bool = True
+    service: ServiceAccount | None = None
 
 
 @dataclass(slots=True, kw_only=True)
@@ -60,9 +76,11 @@ class IamIdentity(IamEntry):
     groups, keys: A user's groups by lower-case name, and the user's access keys by ID.
     trust, session_s_max: A role's trust policy and the longest duration of its sessions.
     secret: The secret from which a role's sessions are derived. It is never shown.
+    is_disabled: Whether a user's keys are refused, or a group's policies are suspended.
+    stands_for: For the user that holds the service accounts of an owner of the account, that owner's name.
 
     Earlier releases refuse a directory with further fields. The properties below therefore use fields that their kind
-    of identity has no other use for.
+    of identity has no other use for. The last two fields and the keys' ServiceAccounts are stored in `secret`.
     """
 
     inline: dict[str, str] = field(default_factory=dict)
@@ -73,6 +91,8 @@ class IamIdentity(IamEntry):
     trust: str = ""
     session_s_max: int = 0
     secret: str = field(default="", repr=False)
+    is_disabled: bool = False
+    stands_for: str = ""
 
     @property
     def is_standalone(self) -> bool:
@@ -148,6 +168,13 @@ class IamDirectory:
     def all_identities(self) -> Iterator[tuple[str, IamIdentity]]:
         return ((kind, each) for kind in (USER, GROUP, ROLE) for each in self.identities(kind).values())
 
+    def chosen_ids(self) -> set[str]:
+        return {key_id for user in self.users.values() for key_id in user.keys if is_chosen_id(key_id)}
+
+    def holder(self, key_id: str) -> IamIdentity | None:
+        """Returns the user who has an access key."""
+        return next((user for user in self.users.values() if key_id in user.keys), None)
+
     def arn(self, kind: str, name: str, path: str = "/") -> str:
         return f"arn:aws:iam::{self.owner}:{kind}{path}{name}"
 
@@ -184,6 +211,14 @@ class IamDirectory:
         policy = self._policy_of([(USER, user), *((GROUP, self.groups[name]) for name in user.groups)])
         return IamPrincipal(self.account, names, arn, policy, self._boundary_of(user), values, is_external=False)
 
+    def key_principal(self, user: IamIdentity, key_id: str) -> IamPrincipal:
+        """Like user_principal(), with the policy that the key has if it is a service account."""
+        principal, service = self.user_principal(user), user.keys[key_id].service
+        if service is None or not service.policy:
+            return principal
+        label = f"the policy of the access key {key_id}"
+        return replace(principal, key_policy=stored_identity_policy(service.policy, self.owner, label))
+
     def role_principal(self, role: IamIdentity) -> IamPrincipal:
         names = (self.owner, f"{self.owner}:{ROLE_MARK}{role.name}", self.id_name(role))
         arn = self.arn_of(ROLE, role)
@@ -216,6 +251,8 @@ class IamDirectory:
     def _policy_of(self, holders: Iterable[tuple[str, IamIdentity]]) -> AccessPolicy:
         policies = []
         for kind, holder in holders:
+            if kind == GROUP and holder.is_disabled:
+                continue
             source = f"of the {kind} {holder.name}"
             policies += [self._managed(arn, source) for arn in holder.attached]
             for name, text in holder.inline.items():
@@ -262,11 +299,25 @@ def _tag_values(entry: IamEntry) -> dict[str, tuple[str, ...]]:
 
 
 def _fields(value: Any) -> dict[str, object]:
-    return {name: getattr(value, name) for name in value.__dataclass_fields__}
+    """Returns the stored fields of an entry, which are those that every release knows."""
+    fields = {name: getattr(value, name) for name in value.__dataclass_fields__}
+    if isinstance(value, IamAccessKey):
+        del fields["service"]
+    elif isinstance(value, IamIdentity):
+        further = {name: fields.pop(name) for name in ("is_disabled", "stands_for")}
+        further["services"] = {key_id: asdict(key.service) for key_id, key in value.keys.items() if key.service}
+        if any(further.values()):
+            fields["secret"] = json.dumps(further, separators=(",", ":"))
+    return fields
 
 
 def _identity(content: dict[str, Any]) -> IamIdentity:
     content["keys"] = {key_id: IamAccessKey(**each) for key_id, each in content["keys"].items()}
+    if content["secret"].startswith("{"):
+        content |= json.loads(content.pop("secret"))
+        for key_id, service in content.pop("services").items():
+            if key_id in content["keys"]:  # An earlier release may have deleted the key.
+                content["keys"][key_id].service = ServiceAccount(**service)
     return IamIdentity(**content)
 
 

@@ -40,6 +40,7 @@ class IamPrincipal:
     boundary: Its permissions boundary, which must also allow every request, or None.
     values: Its condition values, by lower-case key.
     is_external: Whether it is an ExternalUser, who keeps the rights that the auth filter grants.
+    key_policy: The policy of the service account that signed, which acts as a second boundary, or None.
     """
 
     account: str
@@ -49,11 +50,20 @@ class IamPrincipal:
     boundary: AccessPolicy | None
     values: Mapping[str, tuple[str, ...]]
     is_external: bool
+    key_policy: AccessPolicy | None = None
 
     def decisive(self, request: PolicyRequest) -> PolicyStatement | None:
         """Returns the Deny or the Allow that decides a request, or None if the principal has no permission for it."""
         found = self.policy.decisive(request)
-        if self.boundary is None or (found is not None and not found.allows):
+        if (self.boundary is None and self.key_policy is None) or (found is not None and not found.allows):
             return found
-        limit = self.boundary.decisive(request)
-        return found if limit is not None and limit.allows else limit
+        for boundary in filter(None, (self.boundary, self.key_policy)):
+            limit = boundary.decisive(request)
+            if limit is None:
+                found = None
+            elif not limit.allows:
+                return limit
+        return found
+
+    def is_within_boundaries(self, request: PolicyRequest) -> bool:
+        return all(each.verdict(request) for each in (self.boundary, self.key_policy) if each is not None)

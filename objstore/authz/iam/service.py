@@ -32,6 +32,13 @@ class DirectoryChangeRefused(DomainError):
         self.is_too_large = is_too_large
 
 
+class AccessKeyTaken(DirectoryChangeRefused):
+    """Another account or an auth filter has the ID that was chosen for a new access key."""
+
+    def __init__(self, key_id: str) -> None:
+        super().__init__(f"The access key {key_id} is already in use in this cluster. Choose another one.")
+
+
 class IdentityService(Protocol):
     """Every method raises IdentitiesUnavailable. `owner` is an account's name in ARNs."""
 
@@ -39,6 +46,9 @@ class IdentityService(Protocol):
 
     def find(self, key_id: str) -> AccessKey | None:
         """Returns the active IAM access key with this ID, or for a role's ID the key that seals its sessions."""
+
+    def find_chosen(self, key_id: str) -> AccessKey | None:
+        """Returns the valid key with an ID that names no account. The keys of auth filters must be tried first."""
 
     def principal(self, environ: Environ, user: ExternalUser) -> IamPrincipal | None:
         """Returns the identity policies of an external user, or None if the user's account has none for the user."""
@@ -52,8 +62,8 @@ class IdentityService(Protocol):
     def change(self, account: str, owner: str, apply: Callable[[IamDirectory], T]) -> T:
         """Applies a function to a copy of the current directory, stores the copy, and returns the function's result.
 
-        The function is called again if another change intervenes. If it raises, nothing is stored. Raises
-        DirectoryChangeRefused.
+        The function is called again if another change intervenes. If it raises, nothing is stored. The IDs of
+        new chosen keys are claimed for the account. Raises DirectoryChangeRefused.
         """
 
     def erase(self, environ: Environ, account: str, owner: str) -> None:

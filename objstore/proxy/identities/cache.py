@@ -25,13 +25,17 @@ _ENTRIES_MAX = 1000
 
 @dataclass(slots=True)
 class CachedDirectory:
-    """One version of a directory, with the keys and principals that have been derived from it so far."""
+    """One version of a directory, with the keys and principals that have been derived from it so far.
+
+    expiries: The time at which each of these keys expires, if it does.
+    """
 
     stored: StoredDirectory
     read_s: float
     stamp: int
     keys: dict[str, AccessKey] = field(default_factory=dict)
     principals: dict[ExternalUser, IamPrincipal | None] = field(default_factory=dict)
+    expiries: dict[str, int] = field(default_factory=dict)
 
 
 class DirectoryCache:
@@ -85,7 +89,7 @@ class DirectoryCache:
             raise
         self._failing.pop(owner, None)
         if known is not None and known.stored.etag == stored.etag:
-            entry = CachedDirectory(known.stored, read_s, stamp, known.keys, known.principals)
+            entry = CachedDirectory(known.stored, read_s, stamp, known.keys, known.principals, known.expiries)
         else:
             entry = CachedDirectory(stored, read_s, stamp)
         self._entries.pop(owner, None)

@@ -14,16 +14,19 @@ from functools import partial
 from typing import NamedTuple, TypeVar
 
 from objstore.authz.access_keys import AccessKey, CombinedAccessKeys, Identify
+from objstore.authz.iam.chosen_keys import is_chosen_id
 from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import SealedIds
-from objstore.authz.iam.service import KEYSTONE_ID, DirectoryChangeRefused, IdentitiesUnavailable
+from objstore.authz.iam.service import KEYSTONE_ID, AccessKeyTaken, DirectoryChangeRefused, IdentitiesUnavailable
 from objstore.authz.identity import IDENTITY, SERVICE_IDENTITY
 from objstore.authz.key_tokens import LIMITED
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ, InfoService, WSGIApp
 from objstore.proxy.identities.cache import CachedDirectory, DirectoryCache
+from objstore.proxy.identities.key_index import ChosenKeyIndex
 from objstore.proxy.identities.store import MARK, DirectoryStore
+from objstore.proxy.register import SealedRegisters
 from objstore.proxy.services import Services
 from objstore.runtime import green
 
@@ -57,7 +60,9 @@ class StoredIdentities:
         self._services = services
         self._infos = infos
         self._sessions_key = derive("sessions")
-        self._store = DirectoryStore(app, derive("directories"), cluster.limits.auto_create_account_prefix)
+        prefix = cluster.limits.auto_create_account_prefix
+        self._store = DirectoryStore(app, derive("directories"), prefix)
+        self._index = ChosenKeyIndex(services, SealedRegisters(app, [derive("keys")], f"{prefix}iam", "keys", "IAM"))
         self._cache = DirectoryCache(services, self._store)
         self._marks: dict[str, _Mark] = {}
         self._changing: dict[str, green.Future] = {}
@@ -95,6 +100,19 @@ class StoredIdentities:
             self._cache.current(owner, _NEW_KEY_S), key_id
         )
 
+    def find_chosen(self, key_id: str) -> AccessKey | None:
+        if not is_chosen_id(key_id):
+            return None
+        owner = self._index.last_owner(key_id)
+        if owner is not None and (key := self._unexpired(self._cache.current(owner), key_id)) is not None:
+            return key
+        owner = self._index.owner(key_id, _NEW_KEY_S)
+        return None if owner is None else self._unexpired(self._cache.current(owner, _NEW_KEY_S), key_id)
+
+    def _unexpired(self, cached: CachedDirectory, key_id: str) -> AccessKey | None:
+        key, until_s = self._key(cached, key_id), cached.expiries.get(key_id)
+        return key if until_s is None or self._services.clock.now().seconds < until_s else None
+
     def named(self, user: str) -> Identify | None:
         """Returns the Identify of account:user or account:role/name. Raises IdentitiesUnavailable."""
         owner, _, name = user.partition(":")
@@ -114,7 +132,9 @@ class StoredIdentities:
         found = _credentials(directory, key_id)
         if found is None:
             return None
-        principal, secret, trust = found
+        principal, secret, trust, until_s = found
+        if until_s is not None:
+            cached.expiries[key_id] = until_s
         session_key = _derived(self._sessions_key, f"{key_id}\0{secret}")
         owner, user, identify = directory.owner, principal.names[1], partial(_identify, principal)
         key = AccessKey(
@@ -186,6 +206,7 @@ class StoredIdentities:
 
     def _change(self, account: str, owner: str, apply: Callable[[IamDirectory], T], give_up_s: float) -> T:
         attempts: dict[str, T] = {}
+        claimed: set[str] = set()
         while green.monotonic() < give_up_s:
             stored = self._store.read(owner)
             directory = stored.directory or IamDirectory(account, owner)
@@ -193,8 +214,11 @@ class StoredIdentities:
                 raise DirectoryChangeRefused(f"The name {owner} in ARNs belongs to the account {directory.account}.")
             for change_id in attempts.keys() & directory.changes:
                 return attempts[change_id]
-            change_id = secrets.token_hex(8)
+            change_id, chosen = secrets.token_hex(8), directory.chosen_ids()
             attempts[change_id] = apply(directory)
+            if new_ids := directory.chosen_ids() - chosen - claimed:
+                self._claim(owner, new_ids, give_up_s)
+                claimed |= new_ids
             directory.changes = [*directory.changes, change_id][-_CHANGES_KEPT:]
             # The mark comes first. Without it, a Deny for an external user would be stored and not applied.
             if not stored.etag or MARK not in self._infos.account({}, account).sysmeta:
@@ -207,19 +231,31 @@ class StoredIdentities:
             green.sleep(random.uniform(0, _PAUSE_S * min(len(attempts), 10)))
         raise IdentitiesUnavailable(f"the IAM directory of the account {owner!r} is changed too often")
 
+    def _claim(self, owner: str, key_ids: set[str], give_up_s: float) -> None:
+        for key_id in key_ids:
+            if self.external_users.find(key_id) is not None:
+                raise AccessKeyTaken(key_id)
+        self._index.claim(owner, key_ids, self._stored_ids, give_up_s)
+
+    def _stored_ids(self, owner: str) -> set[str]:
+        directory = self._store.read(owner).directory
+        return set() if directory is None else directory.chosen_ids()
+
 
 def _derived(secret: bytes, purpose: str) -> bytes:
     return hmac.digest(secret, f"objstore iam {purpose}".encode(), "sha256")
 
 
-def _credentials(directory: IamDirectory, key_id: str) -> tuple[IamPrincipal, str, str] | None:
-    """Returns the principal, the secret and the trust digest for the ID of an active key or of a role."""
-    for user in directory.users.values():
-        key = user.keys.get(key_id)
-        if key is not None:
-            return (directory.user_principal(user), key.secret, "") if key.is_active else None
+def _credentials(directory: IamDirectory, key_id: str) -> tuple[IamPrincipal, str, str, int | None] | None:
+    """Returns the principal, the secret, the trust digest and the expiry for the ID of an active key or of a role."""
+    user = directory.holder(key_id)
+    if user is not None:
+        key = user.keys[key_id]
+        if user.is_disabled or not key.is_active:
+            return None
+        return directory.key_principal(user, key_id), key.secret, "", key.service.until_s if key.service else None
     role = next((each for each in directory.roles.values() if each.id == key_id), None)
-    return None if role is None else (directory.role_principal(role), role.secret, directory.trust_digest(role))
+    return None if role is None else (directory.role_principal(role), role.secret, directory.trust_digest(role), None)
 
 
 def _external_principal(cached: CachedDirectory, user: ExternalUser) -> IamPrincipal | None:

@@ -24,6 +24,7 @@ from objstore.s3.iam.openid import WebIdentity, provider_name
 from objstore.s3.iam.query import QueryRefused, invalid
 
 _ROLE_ARN = re.compile(r"arn:aws:iam::([\w+=.@-]{0,63}):role(/(?:[\w+=.@-]+/)*)([\w+=.@-]+)")
+_NUMBERED_ARN = re.compile(r"arn:aws:iam::([0-9]{12}):role/")
 _CLAIM_CHARACTERS_MAX = 255
 
 
@@ -70,6 +71,22 @@ def find_role(environ: Environ, arn: str, own_account: str = "") -> StoredRole |
     return StoredRole(identities, directory, role)
 
 
+def is_placeholder(environ: Environ, arn: str, own_account: str) -> bool:
+    """Returns whether a RoleArn only satisfies an SDK, as arn:xxx:xxx:xxx:xxxx does for MinIO, which ignores it.
+
+    A misspelled ARN of a role must not yield the user's own, wider permissions. A placeholder is therefore outside
+    AWS's partition or has the number of an account that is unknown here, and does not end in a role's name.
+    """
+    identities: IdentityService | None = environ.get(IDENTITIES)
+    numbered = _NUMBERED_ARN.match(arn)
+    if identities is None or not arn.startswith("arn:") or (numbered is None and arn.lower().startswith("arn:aws")):
+        return False
+    if numbered is not None and (numbered[1] == own_account or identities.directory(numbered[1]) is not None):
+        return False
+    own = identities.directory(own_account, fresh=True)
+    return own is None or re.split("[:/]", arn)[-1].lower() not in own.roles
+
+
 def assume_with_key(
     environ: Environ, key: AccessKey, found: StoredRole, asked: SessionRequest, external_id: str
 ) -> tuple[AccessKey, sessions.TemporaryKey]:
@@ -81,8 +98,7 @@ def assume_with_key(
     own, trust = caller.verdict(request), found.trust
     # In the role's own account, a trust policy that names the caller needs no identity policy beside it.
     is_named = key.account == found.directory.account and bool(trust.verdict(replace(request, delegating=key.owner)))
-    boundary = None if caller.principal is None else caller.principal.boundary
-    if boundary is not None and not boundary.verdict(request):
+    if caller.principal is not None and not caller.principal.is_within_boundaries(request):
         own = False
     if own is False or not trust.verdict(request) or not (own or is_named or caller.is_administrator):
         raise not_assumable(caller.arn, found.arn)

@@ -139,9 +139,9 @@ def _assume_role(environ: Environ, key: AccessKey, parameters: QueryParameters, 
     if found is not None:
         asked = _session_request(parameters, now_s, _UNNAMED_SESSION)
         return _role_session(*role_sessions.assume_with_key(environ, key, found, asked, external_id))
-    # MinIO's SDKs omit the role and the session name by default, which selects the implicit role.
+    # MinIO's SDKs omit the role and the session name by default, and others need a placeholder for the role.
     asked = _session_request(parameters, now_s, "")
-    if arn and arn != arn_of(key.user, "role"):
+    if arn and arn != arn_of(key.user, "role") and not role_sessions.is_placeholder(environ, arn, key.owner):
         raise role_sessions.not_assumable(arn_of(key.user), arn)
     if external_id:
         raise not_supported("the parameter ExternalId of AssumeRole for a user's implicit role")

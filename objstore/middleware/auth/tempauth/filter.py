@@ -507,7 +507,7 @@ def _external_user(groups: str, prefix: str) -> ExternalUser | None:
 def _iam_key(environ: Environ, key_id: str) -> AccessKey | None:
     """Returns the active IAM access key with this ID, or None. Raises UserDirectoryUnavailable."""
     identities: IdentityService | None = environ.get(IDENTITIES)
-    return None if identities is None else identities.find(key_id)
+    return None if identities is None else identities.find(key_id) or identities.find_chosen(key_id)
 
 
 def _is_secret_of(pair: KeyPair, wsgi_secret: str) -> bool:

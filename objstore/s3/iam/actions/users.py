@@ -15,7 +15,7 @@ from objstore.s3.iam.actions.tags import authorize_creation, requested_tags
 from objstore.s3.iam.call import IamAction, IamCall, check_limit, missing
 from objstore.s3.iam.query import Fields, QueryRefused, iso_time
 
-_KEYS_MAX, _GROUPS_MAX = 2, 10
+_KEYS_MAX, GROUPS_MAX = 2, 10
 _SECRET_BYTES = 25
 
 
@@ -169,10 +169,17 @@ def _check_not_external(call: IamCall, user: IamIdentity) -> None:
             raise QueryRefused("InvalidInput", f"{why} The operator adds keys with: objstore user add-key")
 
 
-def _key_fields(user: IamIdentity, key_id: str) -> Fields:
+def _check_enabled(user: IamIdentity) -> None:
+    if user.is_disabled:
+        raise QueryRefused("InvalidInput", f"The user {user.name} is disabled. First run: mc admin user enable")
+
+
+def _key_fields(call: IamCall, user: IamIdentity, key_id: str) -> Fields:
     key = user.keys[key_id]
     fields: Fields = [("UserName", user.name), ("AccessKeyId", key_id)]
-    return [*fields, ("Status", "Active" if key.is_active else "Inactive"), ("CreateDate", iso_time(key.created_s))]
+    has_expired = key.service is not None and key.service.until_s is not None and key.service.until_s <= call.now_s
+    status = "Active" if key.is_active and not (user.is_disabled or has_expired) else "Inactive"
+    return [*fields, ("Status", status), ("CreateDate", iso_time(key.created_s))]
 
 
 def _named_key(call: IamCall) -> tuple[IamIdentity, str]:
@@ -185,20 +192,23 @@ def _named_key(call: IamCall) -> tuple[IamIdentity, str]:
 def _create_key(call: IamCall) -> Fields:
     user = call.user_or_caller()
     _check_not_external(call, user)
-    check_limit(user.keys, _KEYS_MAX, "access keys for a user")
+    _check_enabled(user)
+    check_limit([key for key in user.keys.values() if key.service is None], _KEYS_MAX, "access keys for a user")
     key_id = call.identities.ids.new(KEY_PREFIX, call.directory.owner)
     user.keys[key_id] = IamAccessKey(new_secret(), call.now_s)
-    return [("AccessKey", [*_key_fields(user, key_id), ("SecretAccessKey", user.keys[key_id].secret)])]
+    return [("AccessKey", [*_key_fields(call, user, key_id), ("SecretAccessKey", user.keys[key_id].secret)])]
 
 
 def _list_keys(call: IamCall) -> Fields:
     user = call.user_or_caller()
-    return call.page("AccessKeyMetadata", {key_id: key_id for key_id in user.keys}, partial(_key_fields, user))
+    return call.page("AccessKeyMetadata", {key_id: key_id for key_id in user.keys}, partial(_key_fields, call, user))
 
 
 def _update_key(call: IamCall) -> None:
     user, key_id = _named_key(call)
     user.keys[key_id].is_active = call.parameters.choice("Status", ("Active", "Inactive")) == "Active"
+    if user.keys[key_id].is_active:
+        _check_enabled(user)
 
 
 def _delete_key(call: IamCall) -> None:
@@ -254,7 +264,7 @@ def _membership(call: IamCall) -> tuple[str, IamIdentity]:
 def _add_member(call: IamCall) -> None:
     group, user = _membership(call)
     if group not in user.groups:
-        check_limit(user.groups, _GROUPS_MAX, "groups for a user")
+        check_limit(user.groups, GROUPS_MAX, "groups for a user")
         user.groups.append(group)
 
 
