@@ -4,6 +4,7 @@ A request belongs to S3 if it has an S3 signature, a host name under storage_dom
 name. The filter executes it as subrequests to the rest of the pipeline, so both APIs see the same accounts, containers
 and objects. Other requests pass through, by way of sharing.py, swift_tags.py and swift_subresources.py.
 A host name under website_domain belongs to neither API, and website/endpoint.py handles all its requests.
+The paths of MinIO's admin API never name an object (minio_admin/endpoint.py).
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from objstore.s3.failures import TARGET, failure_response
 from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
+from objstore.s3.minio_admin.endpoint import MINIO_PREFIX, admin_response, is_admin_request
 from objstore.s3.operations import sts
 from objstore.s3.operations.cors import cors_headers, preflight, with_cors_headers
 from objstore.s3.protocol.errors import S3Error
@@ -75,6 +77,8 @@ class S3:
         bucket, is_website = self._route_of_host(environ.get("HTTP_HOST", ""))
         if is_website:
             return self._serve(environ, start_response, bucket, is_website=True)
+        if environ["PATH_INFO"].startswith(MINIO_PREFIX) and is_admin_request(environ, bucket):
+            return self._serve(environ, start_response, None, is_admin=True)
         if is_signed(environ):
             return self._serve(environ, start_response, bucket)
         name = _anonymous_bucket(environ, bucket)
@@ -119,11 +123,19 @@ class S3:
         return self._serve(environ, start_response, bucket)
 
     def _serve(
-        self, environ: Environ, start_response: StartResponse, bucket: str | None, *, is_website: bool = False
+        self,
+        environ: Environ,
+        start_response: StartResponse,
+        bucket: str | None,
+        *,
+        is_website: bool = False,
+        is_admin: bool = False,
     ) -> Iterable[bytes]:
         environ[keys.IS_S3] = True
         if is_website and bucket is not None:
             response = WebsiteRequest(self._app, environ, bucket, self._settings).respond()
+        elif is_admin:
+            response = admin_response(self._app, environ, self._authentication, self._settings, self._clock)
         else:
             response = self._respond(environ, bucket)
         cohorts.next_stage()

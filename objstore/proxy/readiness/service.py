@@ -13,7 +13,7 @@ from functools import partial
 from objstore.consistency.fault_tolerance import fewest_available
 from objstore.consistency.quorum import fragment_read_quorum, fragment_write_quorum, quorum_size, required_replicas
 from objstore.core.policy import Policy
-from objstore.http.wsgi.readiness import ReadinessQuestion
+from objstore.http.wsgi.readiness import DriveState, ReadinessQuestion
 from objstore.peers.exchange import BackendRequest
 from objstore.proxy.readiness.coverage import is_covered
 from objstore.proxy.readiness.survey import DEADLINE_S, DriveSurvey, RingSurvey
@@ -24,6 +24,8 @@ from objstore.ring.model import Ring
 from objstore.runtime import green
 from objstore.runtime.concurrency.single_flight import SingleFlight
 from objstore.runtime.net.interfaces import local_addresses
+from objstore.runtime.net.listen import format_address
+from objstore.wire.probe import DriveSpace
 from objstore.wire.request import of_policy
 
 CACHE_S = 1.0
@@ -48,14 +50,18 @@ class ClusterReadiness:
         self._tolerance = SurveyedTolerance(services.cluster.policies)
         self._tolerated: dict[str, dict[str, int]] = {}
 
-    def is_ready(self, question: ReadinessQuestion) -> bool:
+    def _current_survey(self) -> DriveSurvey:
         if self._survey is None or _has_expired(self._survey):
             rings = self._rings({"object": self._services.cluster.policies.default})
             self._survey, self._verdicts = DriveSurvey(self._services.caller, rings), {}
             green.spawn(self._survey.run)
+        return self._survey
+
+    def is_ready(self, question: ReadinessQuestion) -> bool:
+        survey = self._current_survey()
         verdicts = self._verdicts
         if question not in verdicts:
-            verdicts[question] = self._flights.run(question.name, partial(self._decide, self._survey, question))
+            verdicts[question] = self._flights.run(question.name, partial(self._decide, survey, question))
         return verdicts[question]
 
     def quorum(self, question: ReadinessQuestion) -> int:
@@ -67,6 +73,16 @@ class ClusterReadiness:
         if question is ReadinessQuestion.READ and not place.settings.is_strong:
             return 1
         return required_replicas(len(place.primaries), is_strong=place.settings.is_strong)
+
+    def drives(self) -> list[DriveState]:
+        survey = self._current_survey()
+        survey.wait(_EVALUATE_AT_S[-1])
+        found, states = survey.rings["object"], []
+        for each in found.drives:
+            space, server = DriveSpace.of(found.responses.get(each.id, {})), format_address((each.ip, each.port))
+            usable = each.id in found.readable, each.id in found.writable
+            states.append(DriveState(server, each.device, *usable, space.free_bytes if space else 0))
+        return states
 
     def tolerated_failures(self) -> Mapping[str, Mapping[str, int]]:
         if self._full_survey is None or _has_expired(self._full_survey):

@@ -105,7 +105,14 @@ class Authentication:
     def signed_for_query(self, environ: Environ, body: bytes, now_s: float, service: str) -> AccessKey:
         """Like signed_for_sts(), for any service of AWS's query protocol."""
         claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service=service)
-        return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+        # IAM has no regions, and its clients always sign for us-east-1.
+        content = hashlib.sha256(body).hexdigest()
+        return self._version_4(environ, claim, now_s, content=content, has_region=service != "iam").key
+
+    def signed_for_admin(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
+        """Like signed_for_sts(), for MinIO's admin API. Its clients sign for the service s3, and for no region."""
+        claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ)
+        return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest(), has_region=False).key
 
     def role_session(self, bearer: str, now_s: float) -> AccessKey:
         """Returns the key of a role's session, given as a token of the Swift API. Raises S3Error."""
@@ -146,12 +153,11 @@ class Authentication:
         return None if key is None else key.account
 
     def _version_4(
-        self, environ: Environ, claim: signature_v4.ClaimV4, now_s: float, *, content: str = ""
+        self, environ: Environ, claim: signature_v4.ClaimV4, now_s: float, *, content: str = "", has_region: bool = True
     ) -> VerifiedSignature:
         """Verifies a signature of version 4. content is the SHA-256 of the body if the body has already been read."""
         self._check_time(claim, now_s)
-        # IAM has no regions, and its clients always sign for us-east-1.
-        if self._checks_region and claim.region != self._region and claim.service != "iam":
+        if self._checks_region and claim.region != self._region and has_region:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)

@@ -37,13 +37,13 @@ T = TypeVar("T")
 EntryT = TypeVar("EntryT", bound=IamEntry)
 IamAction = Callable[["IamCall"], Fields | None]
 
-_IDENTITY_NAME = re.compile(r"[\w+=.@-]{1,64}", re.ASCII)
+IDENTITY_NAME = re.compile(r"[\w+=.@-]{1,64}", re.ASCII)
 """AWS also allows a comma, which separates the names in REMOTE_USER and in a container's ACL."""
-_LONG_NAME = re.compile(r"[\w+=,.@-]{1,128}", re.ASCII)
+LONG_NAME = re.compile(r"[\w+=,.@-]{1,128}", re.ASCII)
 _PATH = re.compile(r"(?=.{1,512}$)/(?:[\w+=.@-]+/)*", re.ASCII)
 _PATH_PREFIX = re.compile(r"/[!-~]{0,511}")
 _DESCRIPTION = re.compile(r"[^\x00-\x08\x0b\x0c\x0e-\x1f]{0,1000}")
-_ENTRIES_MAX = {USER: 5000, GROUP: 300, ROLE: 1000, POLICY: 1500, PROVIDER: 100}
+ENTRIES_MAX = {USER: 5000, GROUP: 300, ROLE: 1000, POLICY: 1500, PROVIDER: 100}
 _PAGE, _PAGE_MAX = 100, 1000
 
 
@@ -123,7 +123,7 @@ class IamCall:
     def check_new(self, kind: str, table: Mapping[str, IamEntry], name: str) -> None:
         if name.lower() in table:
             raise QueryRefused("EntityAlreadyExists", f"The {kind} {table[name.lower()].name} already exists.")
-        check_limit(table, _ENTRIES_MAX[kind], f"entries of the kind {kind} in an account")
+        check_limit(table, ENTRIES_MAX[kind], f"entries of the kind {kind} in an account")
 
     # Parameters
 
@@ -131,9 +131,9 @@ class IamCall:
         parameter = parameter or f"{kind.title()}Name"
         if kind in (USER, ROLE):
             rule = "have 1 to 64 letters, digits or the characters _+=.@-"
-            return self.parameters.matching(parameter, _IDENTITY_NAME, rule, default)
+            return self.parameters.matching(parameter, IDENTITY_NAME, rule, default)
         rule = "have 1 to 128 letters, digits or the characters _+=,.@-"
-        return self.parameters.matching(parameter, _LONG_NAME, rule, default)
+        return self.parameters.matching(parameter, LONG_NAME, rule, default)
 
     def path(self, parameter: str = "Path", default: str = "/") -> str:
         rule = "begin and end with /, and have letters, digits or the characters _+=.@- between slashes"

@@ -152,6 +152,11 @@ def _check_caller(caller: IamCaller) -> None:
             f"{caller.arn} is not authorized to use IAM. This needs an identity policy, or credentials of an account "
             "owner that do not expire. With a token, log in as account:user with the user's key.",
         )
+    check_credentials(caller)
+
+
+def check_credentials(caller: IamCaller) -> None:
+    """Refuses the credentials and the accounts that cannot use IAM, whatever their policies. Raises QueryRefused."""
     if caller.is_temporary and ":role/" not in caller.arn:
         raise QueryRefused("AccessDenied", "Temporary credentials can use IAM only if they are a role's.")
     if _OWNER.fullmatch(caller.owner) is None or len(caller.owner.encode()) > OWNER_BYTES_MAX:

@@ -12,7 +12,7 @@ from objstore.s3.iam.query import Fields, QueryRefused
 
 _INLINE_CHARACTERS_MAX = 10_240
 """The limit for all inline policies of one identity. It is AWS's for roles; AWS's for users and groups are lower."""
-_ATTACHED_MAX = 20
+ATTACHED_MAX = 20
 
 
 def requested_boundary(call: IamCall) -> str:
@@ -75,7 +75,7 @@ def _attach(kind: str, call: IamCall) -> None:
     identity = call.identity(kind, {"iam:policyarn": (arn,)})
     check_policy_exists(call, arn)
     if arn not in identity.attached:
-        check_limit(identity.attached, _ATTACHED_MAX, f"managed policies attached to a {kind}")
+        check_limit(identity.attached, ATTACHED_MAX, f"managed policies attached to a {kind}")
         identity.attached.append(arn)
 
 

@@ -1,0 +1,44 @@
+"""The routes of the admin API, and this store's equivalents of those that it refuses."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from objstore.s3.minio_admin import policies, quotas, server_info, service_accounts, users
+from objstore.s3.minio_admin.call import AdminRoute
+from objstore.s3.minio_admin.messages import AdminRefused, not_implemented
+
+ROUTES: Mapping[tuple[str, str], AdminRoute] = {
+    **users.ROUTES,
+    **policies.ROUTES,
+    **service_accounts.ROUTES,
+    **quotas.ROUTES,
+    **server_info.ROUTES,
+}
+"""The route for each method and path below /minio/admin/v3/."""
+
+_EQUIVALENTS = {
+    "(background-)?heal": "The replicators and auditors repair data continuously. See: objstore status",
+    ".*config": "Use: objstore config set. For notification targets, use: objstore events add",
+    "service": "Use: objstore node, objstore down or objstore up",
+    "update$": "Install the new release, and restart each node. See doc/operations/upgrade.md",
+    "storageinfo|datausageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",
+    "healthinfo|obdinfo|inspect|profil|speedtest": "Use: objstore doctor",
+    "metrics|bandwidth": "Prometheus can read /metrics. See: objstore metrics",
+    "log$|trace": "Read the logs in the cluster's directory. See doc/operations/probes-and-logs.md",
+    "pools/|rebalance/": "Use: objstore drive, or objstore node",
+    "tier": "Use: objstore policy add, and objstore bucket move",
+    "kms/": "The root secrets are in a file or in a key manager. See doc/operations/encryption.md",
+    "idp": "Use LDAP or OpenID Connect as in doc/operations/identity.md and doc/s3-iam.md",
+    "site-replication/|replication/|.*-remote-target": "Use: objstore import --follow",
+    "(export|import)-": "Use: objstore import. For backups, see doc/operations/backup.md",
+    "temporary-account-info|revoke-tokens": "Temporary credentials are not stored. They end with their access key.",
+    ".*-job": "Use: objstore cp, objstore import or objstore bucket lifecycle",
+}
+"""The advice for the paths that begin with each pattern."""
+
+
+def unsupported(name: str) -> AdminRefused:
+    advice = next((text for pattern, text in _EQUIVALENTS.items() if re.match(pattern, name)), "See: objstore --help")
+    return not_implemented(f"This store does not serve the route {name[:64]!r} of MinIO's admin API. {advice}")

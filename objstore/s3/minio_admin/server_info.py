@@ -1,0 +1,53 @@
+"""The route `info`: the usage of the caller's account, and for a cluster administrator the nodes and their drives."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from objstore import __version__
+from objstore.http.status import HTTPStatus
+from objstore.http.wsgi.environ import INFO, InfoService
+from objstore.http.wsgi.readiness import READINESS, DriveState, Readiness, ReadinessQuestion
+from objstore.http.wsgi.response import Response
+from objstore.s3.minio_admin.call import AdminCall, AdminRoute
+from objstore.s3.minio_admin.messages import json_response
+
+
+def _server(endpoint: str, drives: Sequence[DriveState], is_online: bool) -> dict[str, object]:
+    state = "online" if is_online else "offline"
+    shown = [
+        {"endpoint": f"{endpoint}/{each.name}", "path": each.name, "state": "ok" if each.is_writable else "offline"}
+        | {"availspace": each.free_bytes}
+        for each in drives
+    ]
+    version = f"objstore {__version__}"
+    return {"state": state, "endpoint": endpoint, "version": version, "network": {endpoint: state}, "drives": shown}
+
+
+def _info(call: AdminCall) -> Response:
+    infos: InfoService = call.environ[INFO]
+    readiness: Readiness = call.environ[READINESS]
+    account = infos.account(call.environ, call.caller.account)
+    drives = readiness.drives() if call.is_cluster_administrator else []
+    by_server = defaultdict(list)
+    for drive in drives:
+        by_server[drive.server].append(drive)
+    servers = [_server(name, own, any(each.is_readable for each in own)) for name, own in sorted(by_server.items())]
+    online = sum(each.is_writable for each in drives)
+    is_known = account.exists or account.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+    error = {} if is_known else {"error": "The account's servers are unavailable."}
+    return json_response(
+        {
+            "mode": "online" if readiness.is_ready(ReadinessQuestion.WRITE) else "offline",
+            "region": call.settings.location,
+            "buckets": {"count": account.container_count, **error},
+            "objects": {"count": account.object_count, **error},
+            "usage": {"size": account.bytes_used, **error},
+            "backend": {"backendType": "objstore", "onlineDisks": online, "offlineDisks": len(drives) - online},
+            "servers": servers or [_server(call.environ.get("HTTP_HOST", ""), (), True)],
+        }
+    )
+
+
+ROUTES = {("GET", "info"): AdminRoute("admin:ServerInfo", _info)}
