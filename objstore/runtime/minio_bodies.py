@@ -53,13 +53,18 @@ def encrypt_body(secret: str, data: bytes, algorithm: BodyAlgorithm = BodyAlgori
     )
 
 
-def decrypt_body(secret: str, body: bytes) -> bytes:
+def algorithm_of(body: bytes) -> BodyAlgorithm:
     """Raises UndecryptableBody."""
     if len(body) < _HEAD_BYTES + _TAG_BYTES or body[_SALT_BYTES] > max(BodyAlgorithm):
         raise UndecryptableBody("the body is not in the encrypted format of MinIO's admin API")
+    return BodyAlgorithm(body[_SALT_BYTES])
+
+
+def decrypt_body(secret: str, body: bytes) -> bytes:
+    """Raises UndecryptableBody."""
     salt, nonce = body[:_SALT_BYTES], body[_SALT_BYTES + 1 : _HEAD_BYTES]
     try:
-        cipher = _cipher(BodyAlgorithm(body[_SALT_BYTES]), secret, salt)
+        cipher = _cipher(algorithm_of(body), secret, salt)
         return b"".join(_fragments(cipher, cipher.decrypt, nonce, body[_HEAD_BYTES:], _FRAGMENT_BYTES + _TAG_BYTES))
     except InvalidTag:
         raise UndecryptableBody("the body is damaged, or was encrypted with another secret key") from None

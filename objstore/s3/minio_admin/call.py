@@ -14,6 +14,7 @@ from objstore.authz.policy.admin_actions import for_admin_actions
 from objstore.authz.policy.identity_policy import S3_ARN
 from objstore.http.wsgi.environ import RESELLER, Environ, WSGIApp
 from objstore.http.wsgi.response import Response
+from objstore.runtime.minio_bodies import BodyAlgorithm, algorithm_of
 from objstore.s3.iam.caller import IamCaller
 from objstore.s3.minio_admin.messages import AdminFields, decrypted, denied, encrypted_response, invalid
 from objstore.s3.protocol.query import Query
@@ -41,6 +42,7 @@ class AdminCall:
     app: The rest of the pipeline.
     environ: The request, which has been identified as the caller's.
     key: The access key that signed the request and its body.
+    algorithm: That of an encrypted response. It is the request's if that was encrypted.
     """
 
     app: WSGIApp
@@ -54,6 +56,7 @@ class AdminCall:
     body: bytes
     now_s: int
     is_authorized: bool = False
+    algorithm: BodyAlgorithm = BodyAlgorithm.ARGON2_AES
 
     # Authorization
 
@@ -140,7 +143,9 @@ class AdminCall:
     def encrypted_fields(self) -> AdminFields:
         """Decrypts the body. That is expensive, so the caller must have been authorized."""
         assert self.is_authorized
-        return AdminFields(decrypted(self.key.user, self.key.secret, self.body))
+        data = decrypted(self.key.user, self.key.secret, self.body)
+        self.algorithm = algorithm_of(self.body)
+        return AdminFields(data)
 
     def encrypted(self, value: object) -> Response:
-        return encrypted_response(self.key.user, self.key.secret, value)
+        return encrypted_response(self.key.user, self.key.secret, value, self.algorithm)

@@ -11,7 +11,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
 from objstore.runtime import green
 from objstore.runtime.concurrency.keyed_lock import KeyedLock
-from objstore.runtime.minio_bodies import UndecryptableBody, decrypt_body, encrypt_body
+from objstore.runtime.minio_bodies import BodyAlgorithm, UndecryptableBody, decrypt_body, encrypt_body
 
 T = TypeVar("T")
 _TURN_S = 20.0
@@ -46,8 +46,8 @@ def json_response(value: object, status: int = HTTPStatus.OK) -> Response:
     return Response(status, {"content-type": "application/json"}, json.dumps(value).encode())
 
 
-def encrypted_response(user: str, secret: str, value: object) -> Response:
-    body = _in_turn(user, lambda: encrypt_body(secret, json.dumps(value).encode()))
+def encrypted_response(user: str, secret: str, value: object, algorithm: BodyAlgorithm) -> Response:
+    body = _in_turn(user, lambda: encrypt_body(secret, json.dumps(value).encode(), algorithm))
     return Response(HTTPStatus.OK, {"content-type": "application/json"}, body)
 
 
