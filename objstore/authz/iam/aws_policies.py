@@ -18,22 +18,19 @@ def _policy(effect: str, *actions: str) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [statement]}, indent=2)
 
 
-def _of_minio(*groups: tuple[str, ...]) -> str:
-    """Returns a policy with one Allow for each group of actions. Only actions of S3 have a resource."""
-    statements = [
-        {"Effect": "Allow", "Action": actions} | ({"Resource": ["arn:aws:s3:::*"]} if "s3:" in actions[0] else {})
-        for actions in groups
-    ]
+def _of_minio(*actions: str, without_resource: tuple[str, ...] = ()) -> str:
+    statements = [{"Effect": "Allow", "Action": [action]} for action in without_resource]
+    statements.append({"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]})
     return json.dumps({"Version": "2012-10-17", "Statement": statements}, indent=2)
 
 
 _DIAGNOSTICS = "BandwidthMonitor ConsoleLog OBDInfo Profiling Prometheus ServerInfo ServerTrace TopLocksInfo"
 MINIO_POLICIES: Mapping[str, str] = {
-    "consoleAdmin": _of_minio(("admin:*",), ("kms:*",), ("s3:*",)),
-    "diagnostics": _of_minio(tuple(f"admin:{name}" for name in _DIAGNOSTICS.split())),
-    "readonly": _of_minio(("s3:GetBucketLocation", "s3:GetObject")),
-    "readwrite": _of_minio(("s3:*",)),
-    "writeonly": _of_minio(("s3:PutObject",)),
+    "consoleAdmin": _of_minio("s3:*", without_resource=("admin:*", "kms:*")),
+    "diagnostics": _of_minio(*(f"admin:{name}" for name in _DIAGNOSTICS.split())),
+    "readonly": _of_minio("s3:GetBucketLocation", "s3:GetObject"),
+    "readwrite": _of_minio("s3:*"),
+    "writeonly": _of_minio("s3:PutObject"),
 }
 AWS_POLICIES: Mapping[str, str] = {
     "AdministratorAccess": _policy("Allow", "*"),

@@ -85,7 +85,9 @@ def _refusal_of(environ: Environ, error: Exception) -> AdminRefused:
     if isinstance(error, AdminRefused):
         return error
     if isinstance(error, AccessKeyTaken):
-        return AdminRefused("XMinioAdminInvalidAccessKey", str(error))
+        if environ["PATH_INFO"].endswith("/add-user"):
+            return AdminRefused("XMinioInvalidIAMCredentials", str(error), HTTPStatus.FORBIDDEN)
+        return AdminRefused("XMinioIAMServiceAccountNotAllowed", str(error))
     if isinstance(error, DirectoryChangeRefused):
         return AdminRefused("LimitExceeded" if error.is_too_large else "XMinioAdminInvalidArgument", str(error))
     if isinstance(error, UserDirectoryUnavailable):

@@ -237,7 +237,9 @@ def _list_by_user(call: AdminCall) -> Response:
     """Lists the service accounts of several users. Temporary credentials are not stored, so none are listed."""
     directory, names = call.directory(), call.parameters("users")
     if call.parameter("all", "") == "true":
-        call.authorize("admin:ListUsers")
+        if not (call.verdict("admin:ListUsers") and call.verdict()):
+            raise denied("Access Denied.")  # After exactly this message, `mc` asks for the caller's own keys.
+        call.authorize()
         names = {*users_of(directory), *([""] if call.caller.is_administrator else [])}
     found = {}
     for name in sorted(names or {""}):
