@@ -46,7 +46,7 @@ class IamEntry:
 
 
 @dataclass(slots=True)
-class ServiceAccount:
+class IamServiceAccount:
     """What distinguishes a service account from its user's other keys.
 
     policy: The policy that narrows the user's permissions, or ''.
@@ -64,7 +64,7 @@ class IamAccessKey:
     secret: str = field(repr=False)
     created_s: int
     is_active: bool = True
-    service: ServiceAccount | None = None
+    service: IamServiceAccount | None = None
 
 
 @dataclass(slots=True, kw_only=True)
@@ -80,7 +80,7 @@ class IamIdentity(IamEntry):
     stands_for: For the user that holds the service accounts of an owner of the account, that owner's name.
 
     Earlier releases refuse a directory with further fields. The properties below therefore use fields that their kind
-    of identity has no other use for. The last two fields and the keys' ServiceAccounts are stored in `secret`.
+    of identity has no other use for. The last two fields and each key's `service` are stored in `secret`.
     """
 
     inline: dict[str, str] = field(default_factory=dict)
@@ -317,7 +317,7 @@ def _identity(content: dict[str, Any]) -> IamIdentity:
         content |= json.loads(content.pop("secret"))
         for key_id, service in content.pop("services").items():
             if key_id in content["keys"]:  # An earlier release may have deleted the key.
-                content["keys"][key_id].service = ServiceAccount(**service)
+                content["keys"][key_id].service = IamServiceAccount(**service)
     return IamIdentity(**content)
 
 

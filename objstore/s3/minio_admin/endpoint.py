@@ -59,7 +59,6 @@ def _run(
     parts = _PATH.fullmatch(environ["PATH_INFO"])
     assert parts is not None
     api, version, name = parts.groups("")
-    body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX) if api == "admin" else b""
     if api == "admin" and version != _VERSION:
         # Clients that try version 4 first fall back to version 3 only after this status.
         why = f"This store serves version {_VERSION} of MinIO's admin API."
@@ -70,6 +69,7 @@ def _run(
         raise unsupported(name if api == "admin" else f"{api}/{name}")
     if not environ.get("HTTP_AUTHORIZATION", "").startswith(ALGORITHM):
         raise denied(f"The request must have an Authorization header that is signed with {ALGORITHM}.")
+    body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX)
     key = authentication.signed_for_admin(environ, body, now_s)
     caller, query = IamCaller.of_key(environ, key), query_of(environ)
     check_credentials(caller)

@@ -25,6 +25,14 @@ def _server(endpoint: str, drives: Sequence[DriveState], is_online: bool) -> dic
     return {"state": state, "endpoint": endpoint, "version": version, "network": {endpoint: state}, "drives": shown}
 
 
+def _backend(readiness: Readiness, drives: Sequence[DriveState]) -> dict[str, object]:
+    """`mc` shows drives only for the type Erasure. Its parity is the number of drives that may still be lost."""
+    online = sum(each.is_writable for each in drives)
+    tolerated = [each["data"] for each in readiness.tolerated_failures().values()] if drives else []
+    kind = {"backendType": "Erasure", "standardSCParity": max(0, min(tolerated))} if tolerated else {}
+    return {**kind, "onlineDisks": online, "offlineDisks": len(drives) - online}
+
+
 def _info(call: AdminCall) -> Response:
     infos: InfoService = call.environ[INFO]
     readiness: Readiness = call.environ[READINESS]
@@ -34,7 +42,6 @@ def _info(call: AdminCall) -> Response:
     for drive in drives:
         by_server[drive.server].append(drive)
     servers = [_server(name, own, any(each.is_readable for each in own)) for name, own in sorted(by_server.items())]
-    online = sum(each.is_writable for each in drives)
     is_known = account.exists or account.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
     error = {} if is_known else {"error": "The account's servers are unavailable."}
     return json_response(
@@ -44,7 +51,7 @@ def _info(call: AdminCall) -> Response:
             "buckets": {"count": account.container_count, **error},
             "objects": {"count": account.object_count, **error},
             "usage": {"size": account.bytes_used, **error},
-            "backend": {"backendType": "objstore", "onlineDisks": online, "offlineDisks": len(drives) - online},
+            "backend": _backend(readiness, drives),
             "servers": servers or [_server(call.environ.get("HTTP_HOST", ""), (), True)],
         }
     )

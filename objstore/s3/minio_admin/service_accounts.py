@@ -12,7 +12,14 @@ from datetime import datetime
 
 from objstore.authz.iam.aws_policies import AWS_POLICY_ARN
 from objstore.authz.iam.chosen_keys import new_chosen_id
-from objstore.authz.iam.directory import USER, USER_ID_PREFIX, IamAccessKey, IamDirectory, IamIdentity, ServiceAccount
+from objstore.authz.iam.directory import (
+    USER,
+    USER_ID_PREFIX,
+    IamAccessKey,
+    IamDirectory,
+    IamIdentity,
+    IamServiceAccount,
+)
 from objstore.authz.iam.service import AccessKeyTaken
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.response import Response
@@ -74,7 +81,7 @@ def _new_stand_in(call: AdminCall, directory: IamDirectory) -> IamIdentity:
     return user
 
 
-def _named(call: AdminCall, directory: IamDirectory, *, may_be_own: bool) -> tuple[IamIdentity, str, ServiceAccount]:
+def _named(call: AdminCall, directory: IamDirectory, *, may_be_own: bool) -> tuple[IamIdentity, str, IamServiceAccount]:
     """Authorizes the action on the service account in the query, and returns its user, its ID and itself."""
     key_id = call.parameter("accessKey")
     user = directory.holder(key_id)
@@ -82,7 +89,7 @@ def _named(call: AdminCall, directory: IamDirectory, *, may_be_own: bool) -> tup
     call.authorize(is_own=may_be_own and is_own and call.serves_itself(directory))
     service = None if user is None else user.keys[key_id].service
     if user is None or service is None:
-        why = f"The specified service account is not found: {key_id[:128]!r}."
+        why = f"The specified service account does not exist: {key_id[:128]!r}."
         raise AdminRefused("XMinioInvalidIAMCredentials", why, HTTPStatus.NOT_FOUND)
     if user.stands_for and not (is_own or call.caller.is_administrator):
         raise denied("Only an owner of the account can manage the service accounts of an owner.")
@@ -135,7 +142,7 @@ def _add(call: AdminCall) -> Response:
         raise invalid("Give both an access key and a secret key, or neither.")
     key_id, secret = checked_key_id(key_id or new_chosen_id()), checked_secret(secret or new_secret())
     name, description = _text(fields, "name"), _text(fields, "description") or _text(fields, "comment")
-    service = ServiceAccount(name, description, _policy(call, fields, "policy") or "")
+    service = IamServiceAccount(name, description, _policy(call, fields, "policy") or "")
     service.until_s = _expiry(call, fields.text("expiration"))
     target, is_active = fields.text("targetUser"), not is_disabling(fields.text("status") or "on")
     fields.text("comment")
@@ -187,11 +194,11 @@ def _delete(call: AdminCall) -> Response:
     return Response(HTTPStatus.NO_CONTENT)
 
 
-def _until(service: ServiceAccount) -> str:
+def _until(service: IamServiceAccount) -> str:
     return _NEVER if service.until_s is None else iso_time(service.until_s)
 
 
-def _described(call: AdminCall, user: IamIdentity, key_id: str, service: ServiceAccount) -> dict[str, object]:
+def _described(call: AdminCall, user: IamIdentity, key_id: str, service: IamServiceAccount) -> dict[str, object]:
     return {
         "parentUser": _parent_name(call, user),
         "accountStatus": "on" if user.keys[key_id].is_active else "off",
