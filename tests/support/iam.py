@@ -9,6 +9,7 @@ import json
 import secrets
 import threading
 import time
+from copy import copy
 from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, unquote_plus, urlencode, urlsplit
@@ -17,7 +18,10 @@ from xml.etree.ElementTree import fromstring
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from objstore.runtime.shared_memory.generations import Generations
 from tests.s3.signing import Signer
+from tests.support.both_apis import Site
+from tests.support.clock import SimClock
 
 OWNER = "main:owner"
 FORM = "application/x-www-form-urlencoded; charset=utf-8"
@@ -114,6 +118,18 @@ class Iam:
 
     def managed(self, *statements):
         return self("CreatePolicy", PolicyName=new_name("policy"), PolicyDocument=policy(*statements))["Arn"]
+
+
+class OtherNode(Site):
+    """A proxy that learns of no change through shared memory, and whose leases follow `clock`."""
+
+    def __init__(self, nodes, **users):
+        proxy = nodes.proxy()
+        super().__init__(proxy, **users)
+        self.clock, self.identities = SimClock(), proxy.app.access_keys
+        services = copy(self.identities._services)
+        services.clock, services.generations = self.clock, Generations()
+        self.identities._services = self.identities._cache._services = self.identities._index._services = services
 
 
 class MockIssuer:

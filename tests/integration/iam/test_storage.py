@@ -1,29 +1,13 @@
 """The stored directories: concurrent changes, other nodes, failures, and the cost to those who do not use them."""
 
-from copy import copy
-
 import pytest
 
 from objstore.authz.iam.service import IdentitiesUnavailable
 from objstore.proxy.identities.cache import LEASE_S
 from objstore.runtime.concurrency.bounded_map import bounded_map
-from objstore.runtime.shared_memory.generations import Generations
 from tests.s3.signing import Signer
 from tests.support.both_apis import Site
-from tests.support.clock import SimClock
-from tests.support.iam import Iam, allow, deny, new_name, policy
-
-
-class OtherNode(Site):
-    """A proxy that learns of no change through shared memory, and whose leases follow `clock`."""
-
-    def __init__(self, nodes, **users):
-        proxy = nodes.proxy()
-        super().__init__(proxy, **users)
-        self.clock, self.identities = SimClock(), proxy.app.access_keys
-        services = copy(self.identities._services)
-        services.clock, services.generations = self.clock, Generations()
-        self.identities._services = self.identities._cache._services = services
+from tests.support.iam import Iam, OtherNode, allow, deny, new_name, policy
 
 
 def directory_requests(nodes, owner="main"):
