@@ -126,7 +126,7 @@ def test_groups_roles_and_managed_policies_are_created_changed_and_deleted(owner
     owner.presses("Close")
 
     owner.presses("Policies")
-    owner.sees("8 policies")
+    owner.sees("13 policies")
     owner.presses("Delete photos")
     owner.presses("Delete")
     owner.sees("The policy photos is in use.")
@@ -139,7 +139,7 @@ def test_groups_roles_and_managed_policies_are_created_changed_and_deleted(owner
     owner.presses("Policies")
     owner.presses("Delete photos")
     owner.presses("Delete")
-    owner.sees("7 policies")
+    owner.sees("12 policies")
     iam("GetPolicy", 404, PolicyArn=arn)
     assert owner.complaints() == []
 
