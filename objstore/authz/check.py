@@ -17,6 +17,7 @@ from objstore.authz.operation import S3Request
 from objstore.authz.policy.actions import LOCK_ACTIONS, SWIFT_ACL_ACTIONS
 from objstore.authz.request_parser import visible_container
 from objstore.authz.swift_acl import ContainerAcl, parse
+from objstore.core.activity.access_log import LOGGING_SYSMETA
 from objstore.core.errors import InvalidName
 from objstore.core.info import ContainerInfo
 from objstore.core.names import text_of
@@ -35,6 +36,7 @@ from objstore.http.wsgi.environ import (
     client_path_of,
 )
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes, notes_of
 from objstore.http.wsgi.response import Response, page
 
 
@@ -45,12 +47,21 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     info: The container's information if the caller has it. Otherwise it is looked up.
     """
     environ = request.environ
-    authorize = environ.get(AUTHORIZE)
-    if authorize is None:
+    if environ.get(AUTHORIZE) is None:
         return None
     is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
     if is_preauthorized and (SOURCE in environ or not bucket_rules.is_signed_with_account_key(environ)):
         return None
+    refused = _denial(request, acl, info, is_preauthorized)
+    notes: RequestNotes | None = environ.get(REQUEST_NOTES)
+    if notes is not None:
+        notes.add_decision(environ, refused is None)
+    return refused
+
+
+def _denial(request: Request, acl: str | None, info: ContainerInfo | None, is_preauthorized: bool) -> Response | None:
+    environ = request.environ
+    authorize = environ[AUTHORIZE]
     try:
         principal = None if is_preauthorized else principal_of(environ)
     except UserDirectoryUnavailable:
@@ -139,6 +150,8 @@ def _access_settings(environ: Environ, info: ContainerInfo | None) -> BucketAcce
         infos: InfoService | None = environ.get(INFO)
         info = None if infos is None else infos.container(environ, path.account, bucket)
     access = None if info is None else bucket_access(info.sysmeta, bucket)
+    if info is not None and LOGGING_SYSMETA in info.sysmeta:
+        notes_of(environ).add_logged_bucket(path.account, bucket, info.sysmeta[LOGGING_SYSMETA])
     if access is None:
         s3_request: S3Request | None = environ.get(S3_REQUEST)
         # An S3 request can have an action that Swift ACLs do not cover, such as reading the policy.

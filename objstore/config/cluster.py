@@ -9,6 +9,7 @@ import dataclasses
 import re
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from objstore.config.errors import ConfigError, ConfigProblem, with_location
 from objstore.config.inifile import IniFile, read_ini
@@ -19,11 +20,13 @@ from objstore.config.settings import (
     SettingType,
     boolean,
     choice,
+    decimal,
     names,
     number,
     setting,
     text,
 )
+from objstore.core.events.targets import is_target_name
 from objstore.core.hashing import HashSecrets
 from objstore.core.limits import Limits
 from objstore.core.policy import (
@@ -73,6 +76,16 @@ _FRAGMENTS = SettingType(
 )
 
 
+class RecordingSettings(NamedTuple):
+    """Where the records of requests and commands go. OwnSettings describes the values."""
+
+    audit_file: str = ""
+    audit_file_bytes: int = 0
+    audit_files_kept: int = 1
+    audit_targets: tuple[str, ...] = ()
+    bucket_log_interval_s: float = 60.0
+
+
 @dataclass(frozen=True, slots=True)
 class Cluster:
     """The content of swift.conf, and its directory, which also holds the rings."""
@@ -84,6 +97,14 @@ class Cluster:
     is_strong: bool = False
     traffic: TrafficMode = TrafficMode.OPEN
     unauthenticated_hosts: tuple[HostNetwork, ...] = ()
+    recording: RecordingSettings = RecordingSettings()
+
+
+def _target_names(value: str) -> tuple[str, ...]:
+    found = tuple(dict.fromkeys(names.parse(value)))
+    if not all(map(is_target_name, found)):
+        raise ValueError("a name has at most 64 letters, digits, _ and -")
+    return found
 
 
 @dataclass(frozen=True)
@@ -108,6 +129,23 @@ class OwnSettings(Settings):
         networks,
         "The addresses or networks of hosts that cannot prove the cluster key, such as Swift's nodes and proxies. "
         "They are admitted by address, and traffic with them is not encrypted.",
+    )
+    audit_file: str = setting(
+        "",
+        text,
+        "The file to which each node appends its audit log, as JSON lines. A relative path is in DIR/log.",
+    )
+    audit_file_megabytes: int = setting(
+        "100", number(0), "The size at which the audit file is rotated. With 0, rotation is left to another tool."
+    )
+    audit_files_kept: int = setting("10", number(1, 1000), "Number of rotated audit files that are kept.")
+    audit_target: tuple[str, ...] = setting(
+        "",
+        SettingType(_target_names, "names of event targets, separated by commas"),
+        "The event targets that receive the audit log. Add them with `objstore events add`.",
+    )
+    bucket_log_interval: float = setting(
+        "60", decimal(0.1, 3600), "Seconds for which a proxy worker collects a bucket's access log before storing it."
     )
 
 
@@ -218,7 +256,16 @@ def load_cluster(swift_dir: Path) -> Cluster:
     if problems or secrets is None or policies is None:
         raise ConfigError(problems)
     is_strong, traffic = own.consistency == "strong", TrafficMode(own.cluster_traffic)
-    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, traffic, own.unauthenticated_hosts)
+    recording = RecordingSettings(
+        own.audit_file,
+        own.audit_file_megabytes * 10**6,
+        own.audit_files_kept,
+        own.audit_target,
+        own.bucket_log_interval,
+    )
+    return Cluster(
+        swift_dir, secrets, policies, limits.limits(), is_strong, traffic, own.unauthenticated_hosts, recording
+    )
 
 
 def _pairs(ini: IniFile, section: str) -> dict[str, str]:

@@ -29,6 +29,7 @@ from objstore.http.telemetry import request_counts
 from objstore.http.telemetry.request_counts import GAUGE_INTERVAL_S, RequestCounts
 from objstore.http.telemetry.request_history import RequestHistory
 from objstore.http.wsgi.environ import Recorder, WSGIApp
+from objstore.middleware.monitoring.activity import feed as request_feed
 from objstore.middleware.monitoring.metrics import Metrics, ScrapeRenderer
 from objstore.middleware.monitoring.node_metrics import NodeMetrics, StorageMetricSources
 from objstore.middleware.monitoring.recon_drives import ReconDrives
@@ -133,6 +134,7 @@ def serve(
     green.patch_sockets()
     DRIVES.configure(server.settings.drive_timeout, _recon_cache(server))
     counts, stop = request_counts.begin(server.role, server.node), green.Future()
+    feed = request_feed.begin() if server.role == "proxy-server" else None
     try:
         with server_identity(server) as with_gate, shutdown.collecting() as shutdown_hooks:
             with write_notes.using(shared_notes):
@@ -175,6 +177,8 @@ def serve(
     http.drain(worker.grace_s)
     sock.close()  # Once no process has the socket, new clients are refused instead of left waiting.
     task.join()
+    if feed is not None:
+        feed.flush()
     shutdown.run(shutdown_hooks)
     counts.count()
     if history is not None:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import logging
 
+from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import BadRequest, BodyTooLarge, ClientDisconnected, ClientTooSlow
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.protocol.documents import document
 from objstore.s3.protocol.errors import REQUEST_FIELDS, S3Error
@@ -32,6 +34,13 @@ def failure_response(environ: Environ, error: Exception) -> Response:
 
 def s3_error_of(environ: Environ, error: Exception) -> S3Error:
     """Returns the error that the client is shown for an exception. An unexpected one is logged."""
+    shown, notes = _shown_error(environ, error), notes_of(environ)
+    notes.error = shown.code if shown.status >= HTTPStatus.BAD_REQUEST else ""
+    notes.access_key = notes.access_key or abbreviated(shown.fields.get("AWSAccessKeyId", ""))
+    return shown
+
+
+def _shown_error(environ: Environ, error: Exception) -> S3Error:
     if isinstance(error, S3Error):
         return error
     if isinstance(error, ClientDisconnected | ClientTooSlow):

@@ -24,6 +24,7 @@ from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import BucketNames, Environ, StartResponse, WSGIApp
 from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.free_space import lacks_space
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency import cohorts
@@ -153,6 +154,8 @@ class S3:
             if sts.is_sts_request(environ) or (bucket is None and _is_unsigned_sts_request(environ)):
                 return sts.respond(environ, self._authentication, self._clock.now().seconds, self._iam.verifier)
         target = environ[TARGET] = target_of(environ["PATH_INFO"], bucket)
+        notes = notes_of(environ)
+        notes.bucket, notes.key = target.bucket or "", target.key or ""
         query = query_of(environ).values
         if environ["REQUEST_METHOD"] == "OPTIONS":
             # The URL may be presigned, but its signature is for the request that follows the preflight.

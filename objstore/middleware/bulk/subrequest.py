@@ -7,6 +7,7 @@ import logging
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.errors import error_response
+from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.subrequest import call
 
 _log = logging.getLogger("objstore.bulk")
@@ -14,6 +15,15 @@ _log = logging.getLogger("objstore.bulk")
 
 def status_of(app: WSGIApp, environ: Environ) -> int:
     """Sends a subrequest, discards the body and returns the status. An exception is converted to its HTTP status."""
+    method, path = environ["REQUEST_METHOD"], environ["PATH_INFO"]
+    status = _status_of(app, environ)
+    if method != "HEAD":
+        level = "Object" if path.rstrip("/").count("/") > 3 else "Container"
+        notes_of(environ).add_item(NotedItem(method.title() + level, path, status))
+    return status
+
+
+def _status_of(app: WSGIApp, environ: Environ) -> int:
     try:
         result = call(app, environ)
         result.discard()

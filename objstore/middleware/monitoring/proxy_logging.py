@@ -5,8 +5,8 @@ proxy, logs the subrequests of filters with their `source`. The first instance t
 request is logged once. The body of a client's response is not wrapped, because the server reports the outcome at the
 end.
 
-This is the only place where client requests are measured, both for Prometheus (http/telemetry/request_counts.py) and
-for StatsD if it is configured (access_metrics.py).
+This is the only place where client requests are measured: for Prometheus (http/telemetry/request_counts.py), for
+StatsD if it is configured (access_metrics.py), and for the consumers of request records (activity/feed.py).
 """
 
 from __future__ import annotations
@@ -34,8 +34,11 @@ from objstore.http.wsgi.environ import (
     WSGIApp,
     on_finish,
 )
+from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
 from objstore.middleware.monitoring.access_line import DEFAULT_TEMPLATE, LineTemplate, LoggedRequest, RedactionPolicy
 from objstore.middleware.monitoring.access_metrics import metrics_of
+from objstore.middleware.monitoring.activity import feed as request_feed
+from objstore.middleware.monitoring.activity.feed import RequestFeed
 from objstore.middleware.monitoring.statsd import sender_of
 from objstore.runtime.telemetry.logs import LineRecord
 from objstore.runtime.telemetry.statsd import Statsd
@@ -130,7 +133,7 @@ class ProxyLoggingSettings(StatsdSettings):
 
 
 class ProxyLogging:
-    """The filter. `statsd` and `counts` receive the measurements of client requests, and either may be None."""
+    """The filter. `statsd`, `counts` and `feed` receive the measurements of client requests, and each may be None."""
 
     def __init__(
         self,
@@ -141,6 +144,7 @@ class ProxyLogging:
         now: Callable[[], float] = time.time,
         statsd: Statsd | None = None,
         counts: RequestCounts | None = None,
+        feed: RequestFeed | None = None,
     ) -> None:
         self._app = app
         self._logger = logger or logging.getLogger(settings.access_log_name)
@@ -148,7 +152,8 @@ class ProxyLogging:
         self._now = now
         self._statsd = statsd
         self._counts = counts
-        self._is_measured = statsd is not None or counts is not None
+        self._feed = feed
+        self._is_measured = statsd is not None or counts is not None or feed is not None
         self._methods = frozenset(settings.log_statsd_valid_http_methods)
         disclosure = RedactionPolicy(
             settings.reveal_sensitive_prefix,
@@ -166,9 +171,10 @@ class ProxyLogging:
         environ[LOGGED] = source or _OWN
         if source:
             return self._internal(environ, start_response)
-        if self._statsd is None and self._counts is not None and not self._logger.isEnabledFor(self._level):
-            # Fast path: only the counters are needed, so nothing else about the request is recorded.
-            environ[NOTE] = self._note
+        environ[NOTE] = self._note
+        if self._feed is not None:
+            environ[REQUEST_NOTES] = RequestNotes()
+        if self._statsd is None and not self._logger.isEnabledFor(self._level):
             return self._app(environ, start_response)
         exchange = self._begin(environ)
 
@@ -180,8 +186,6 @@ class ProxyLogging:
             exchange.outcome = outcome
             self._log(exchange)
             # Only client requests are measured, because subrequests are part of them.
-            if self._counts is not None:
-                self._counts.observe(exchange.method, _api_of(exchange.environ), outcome)
             if self._statsd is not None:
                 self._statsd.event(*metrics_of(exchange, self._methods))
             # The environ holds this callback. Break the cycle, or every request would need the garbage collector.
@@ -191,8 +195,10 @@ class ProxyLogging:
         return self._app(environ, start)
 
     def _note(self, environ: Environ, ended: ExchangeRecord) -> None:
-        assert self._counts is not None
-        self._counts.notes[_api_of(environ)](ended)
+        if self._counts is not None:
+            self._counts.notes[_api_of(environ)](ended)
+        if self._feed is not None:
+            self._feed.note(environ, ended)
 
     def _log(self, exchange: LoggedRequest) -> None:
         if self._is_measured and not self._logger.isEnabledFor(self._level):
@@ -298,4 +304,5 @@ class _WatchedTransfer(_Watched):
 def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[WSGIApp], ProxyLogging]:
     settings = settings_for(ProxyLoggingSettings, global_conf, local_conf)
     statsd = sender_of(settings.statsd)
-    return lambda app: ProxyLogging(app, settings, statsd=statsd, counts=of_this_process())
+    counts, feed = of_this_process(), request_feed.of_this_process()
+    return lambda app: ProxyLogging(app, settings, statsd=statsd, counts=counts, feed=feed)

@@ -18,6 +18,7 @@ from objstore.authz.request_parser import requested_version
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.settings import Settings, reads
+from objstore.core.activity.record import COPY_SOURCE_ACTION
 from objstore.core.constraints import check_metadata
 from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.http.headers import RESPONSE_HEADERS, environ_key, header_name, is_true, title
@@ -31,6 +32,7 @@ from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_p
 from objstore.http.wsgi.hooks import COPY_OBSERVER, CopyObserver
 from objstore.http.wsgi.query import only, parameter, without
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import page
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput, SubResponse, call, child_environ
 from objstore.middleware.objects.copy_heartbeat import CopyHeartbeat, report_type
@@ -144,6 +146,10 @@ class CopyFilter:
     def _copy(self, environ: Environ, start_response: StartResponse, path: ClientPath) -> Iterable[bytes]:
         source, target = _names(environ, path)
         response = call(self._app, self._source_environ(environ, path.version, source))
+        if environ["REQUEST_METHOD"] == "COPY":
+            notes_of(environ).detail = f"destination={target.account}/{target.container}/{target.obj}"
+        elif keys.IS_S3 not in environ:  # The S3 layer has noted the source already.
+            notes_of(environ).add_item(NotedItem(COPY_SOURCE_ACTION, source.path(path.version), response.status))
         if not response.is_success:
             start_response(response.status_line, response.header_list)
             return response.body

@@ -29,6 +29,7 @@ from objstore.http.status import HTTPStatus, is_success, reason, status_line
 from objstore.http.wsgi import capabilities
 from objstore.http.wsgi.environ import Environ, StartResponse, WSGIApp, client_path_of
 from objstore.http.wsgi.form_data import FormError, is_form
+from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import IteratorInput, call_with_errors, child_environ
 from objstore.middleware.signed.form_parser import FileTooLarge, Form, FormFile, signed_message
@@ -142,6 +143,7 @@ class Formpost:
         put["wsgi.input"] = IteratorInput(content)
         response = call_with_errors(self._app, put)
         response.discard()
+        notes_of(environ).add_item(NotedItem("PutObject", put["PATH_INFO"], response.status))
         if content.is_too_large:
             raise _Refused(HTTPStatus.BAD_REQUEST, "max_file_size exceeded", terms.redirect)
         if content.failure is not None:

@@ -19,6 +19,7 @@ from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnava
 from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.s3.auth import sessions, signature_v2, signature_v4
 from objstore.s3.auth.payload import (
     CHUNKED,
@@ -105,7 +106,9 @@ class Authentication:
     def signed_for_query(self, environ: Environ, body: bytes, now_s: float, service: str) -> AccessKey:
         """Like signed_for_sts(), for any service of AWS's query protocol."""
         claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service=service)
-        return self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+        key = self._version_4(environ, claim, now_s, content=hashlib.sha256(body).hexdigest()).key
+        notes_of(environ).user = key.user
+        return key
 
     def role_session(self, bearer: str, now_s: float) -> AccessKey:
         """Returns the key of a role's session, given as a token of the Swift API. Raises S3Error."""
@@ -155,6 +158,7 @@ class Authentication:
             message = f"The region {claim.region!r} is wrong; expecting {self._region!r}."
             raise S3Error("AuthorizationHeaderMalformed", message, {"Region": self._region})
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        notes_of(environ).access_key = key.id
         content = content or _content(environ, is_required=claim.lifetime_s is None)
         canonical = signature_v4.canonical_request(claim, environ, content)
         text = signature_v4.string_to_sign(claim, canonical)
@@ -200,6 +204,7 @@ class Authentication:
             if now_s >= until_s:
                 raise _expired(until_s, now_s, {})
         key = self._key(claim.key_id, environ.get(_TOKEN), now_s)
+        notes_of(environ).access_key = key.id
         path = environ.get(RAW_TARGET, "").partition("?")[0] or quoted(environ["PATH_INFO"])
         if bucket_of_host:
             path = f"/{bucket_of_host}{path}"

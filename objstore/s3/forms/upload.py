@@ -17,6 +17,7 @@ from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import BytesInput, IteratorInput
 from objstore.runtime.clock import Clock
@@ -74,6 +75,7 @@ class FormUpload:
             token = fields.get("x-amz-security-token", "").strip() or None
             self._signed = authentication.signed_form(claim, fields["policy"], token, now_s)
             self._signed.key.identify(self._environ)
+            notes_of(self._environ).access_key = self._signed.key.id
             policy = PostPolicy.parse(fields["policy"])
             policy.check({**fields, "bucket": self._bucket}, now_s)
             sizes = policy.sizes
@@ -85,6 +87,8 @@ class FormUpload:
         """Runs PutObject, and returns the response that the form requests. Raises S3Error."""
         fields = self._form.fields
         target = target_of(wsgi_of(f"/{fields['key']}"), self._bucket)
+        notes = notes_of(self._environ)
+        notes.action, notes.key = "PostObject", target.key or ""
         self._environ.setdefault(keys.FINISH, [])  # The copy must share this list with the server.
         put = {key: value for key, value in self._environ.items() if not describes_upload(key)}
         put |= headers_of(fields)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
 
 from objstore.authz import key_tokens
@@ -22,6 +23,7 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import call, child_environ
 from objstore.s3.auth.authentication import Authentication
@@ -37,6 +39,7 @@ from objstore.s3.iam.query import (
     form_of,
     invalid,
     not_supported,
+    note_action,
     query_response,
 )
 
@@ -101,6 +104,7 @@ class IamEndpoint:
             refused = QueryRefused("InvalidClientTokenId", "The request needs a valid X-Auth-Token.")
             refused.status = HTTPStatus.UNAUTHORIZED
             raise refused
+        notes_of(environ).user = user
         # The auth filter decides ownership by itself here, so that no Deny can lock an owner out.
         is_owner = probe[keys.AUTHORIZE](Request(probe)) is None and bool(probe.get(keys.OWNER))
         # An account ACL can be withdrawn, so it must not let its users create keys or remove their own policies.
@@ -116,6 +120,8 @@ class IamEndpoint:
 
     def _run(self, environ: Environ, identify: Callable[[bytes], IamCaller], now_s: float) -> tuple[str, Fields | None]:
         body = read_whole_body(environ, environ["wsgi.input"], BODY_BYTES_MAX)
+        with suppress(QueryRefused):  # A malformed form is reported only to an authenticated caller.
+            note_action(environ, form_of(body))
         caller = identify(body)
         form = form_of(body)
         name = form.get("Action", "")

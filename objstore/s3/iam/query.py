@@ -8,9 +8,11 @@ from datetime import UTC, datetime
 from urllib.parse import parse_qsl
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
+from objstore.core.activity.record import IAM, STS
 from objstore.core.errors import DomainError
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.protocol.documents import Content, document
 from objstore.s3.protocol.errors import S3Error
@@ -25,6 +27,10 @@ _AUTHENTICATION_ERRORS = {
     "InvalidToken": ("InvalidClientTokenId", HTTPStatus.FORBIDDEN),
 }
 """The errors for which these services have a different code or status than S3."""
+_RECORDED_PARAMETERS = """
+    UserName NewUserName GroupName RoleName RoleArn RoleSessionName PolicyName PolicyArn PermissionsBoundary VersionId
+    AccessKeyId Status Url OpenIDConnectProviderArn
+    """.split()
 _STATUSES = {
     "AccessDenied": HTTPStatus.FORBIDDEN,
     "DeleteConflict": HTTPStatus.CONFLICT,
@@ -66,25 +72,34 @@ def form_of(body: bytes) -> dict[str, str]:
     return found
 
 
+def note_action(environ: Environ, form: Mapping[str, str]) -> None:
+    """Notes the action and the names that it concerns for the request's record."""
+    notes = notes_of(environ)
+    notes.action = form.get("Action", "")[:64]
+    notes.detail = " ".join(f"{name}={form[name][:256]}" for name in _RECORDED_PARAMETERS if form.get(name))
+
+
 def query_response(environ: Environ, namespace: str, run: Callable[[], tuple[str, Fields | None]]) -> Response:
     """Calls a function that returns an action's name and its result, and renders that result or the error."""
     request_id = environ.get(TRANSACTION_ID, "")
+    notes_of(environ).api = STS if "//sts." in namespace else IAM
     try:
         action, result = run()
     except S3Error as error:
         code, status = _AUTHENTICATION_ERRORS.get(error.code, (error.code, error.status))
-        return _failure(code, error.message, status, request_id, namespace)
+        return _failure(code, error.message, status, environ, namespace)
     except QueryRefused as refused:
-        return _failure(refused.code, refused.message, refused.status, request_id, namespace)
+        return _failure(refused.code, refused.message, refused.status, environ, namespace)
     except UserDirectoryUnavailable as error:
         message = f"The request failed, and can be repeated: {error}"
-        return _failure("ServiceUnavailable", message, HTTPStatus.SERVICE_UNAVAILABLE, request_id, namespace)
+        return _failure("ServiceUnavailable", message, HTTPStatus.SERVICE_UNAVAILABLE, environ, namespace)
     content: Fields = [] if result is None else [(f"{action}Result", result)]
     content.append(("ResponseMetadata", [("RequestId", request_id)]))
     return _page(HTTPStatus.OK, f"{action}Response", content, namespace)
 
 
-def _failure(code: str, message: str, status: int, request_id: str, namespace: str) -> Response:
+def _failure(code: str, message: str, status: int, environ: Environ, namespace: str) -> Response:
+    request_id, notes_of(environ).error = environ.get(TRANSACTION_ID, ""), code
     error = [("Type", "Sender" if status < 500 else "Receiver"), ("Code", code), ("Message", message)]
     return _page(status, "ErrorResponse", [("Error", error), ("RequestId", request_id)], namespace)
 

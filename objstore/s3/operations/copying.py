@@ -7,12 +7,14 @@ from dataclasses import dataclass
 from functools import partial
 from urllib.parse import quote
 
+from objstore.core.activity.record import COPY_SOURCE_ACTION
 from objstore.core.encryption import default_encryption
 from objstore.core.http.headers import header_name, title
-from objstore.core.names import quoted
+from objstore.core.names import quoted, wsgi_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import UPLOAD_FOOTERS
 from objstore.http.wsgi.hooks import COPY_OBSERVER
+from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import SubResponse
 from objstore.s3 import encryption
@@ -87,6 +89,8 @@ class CopySource:
         )
         response = conditional_read(lambda headers: head(headers=headers), conditions)
         response.discard()
+        path = wsgi_of(call.path(self.account, self.bucket, self.key))
+        notes_of(call.environ).add_item(NotedItem(COPY_SOURCE_ACTION, path, response.status, "", self.version or ""))
         if response.status in (HTTPStatus.NOT_MODIFIED, HTTPStatus.PRECONDITION_FAILED):
             possible = _FAILING if response.status == HTTPStatus.PRECONDITION_FAILED else _NOT_MODIFIED
             failed = next((name for name in possible if name.lower() in conditions), possible[0])

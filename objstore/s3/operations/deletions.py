@@ -10,9 +10,11 @@ from xml.etree.ElementTree import Element
 
 from objstore.authz.operation import PRECONDITIONS, precondition_values
 from objstore.core.http.conditional import entity_tags
+from objstore.core.names import wsgi_of
 from objstore.core.timestamp import TICKS_PER_SECOND, Timestamp
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, DELETE_MARKER
+from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
@@ -191,12 +193,16 @@ def delete_many(call: S3Call) -> Response:
     if not 1 <= len(named) <= most:
         raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
     targets = [_parse_target(each, has_controls=readable is not body) for each in named]
-    call.account_of(call.bucket)  # A missing bucket fails the whole request.
+    account = call.account  # A missing bucket fails the whole request.
     outcomes: dict[int, DeletedObject | S3Error] = {}
 
     def remove_in_turn(positions: Sequence[int]) -> None:
         for position in positions:
-            outcomes[position] = _outcome(call, targets[position])
+            target = targets[position]
+            outcome = outcomes[position] = _outcome(call, target)
+            result = (outcome.status, outcome.code) if isinstance(outcome, S3Error) else (HTTPStatus.NO_CONTENT, "")
+            path = wsgi_of(call.path(account, call.bucket, target.key))
+            notes_of(environ).add_item(NotedItem("DeleteObject", path, *result, target.version_id or ""))
 
     bounded_map(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
     is_quiet = (text_in(request, "Quiet") or "").lower() == "true"

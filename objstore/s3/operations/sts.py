@@ -25,6 +25,7 @@ from objstore.authz.policy.validation import read_session_policy
 from objstore.authz.s3_acl import arn_of
 from objstore.core.errors import BadRequest
 from objstore.http.wsgi.environ import Environ
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.auth import sessions
 from objstore.s3.auth.authentication import Authentication
@@ -40,6 +41,7 @@ from objstore.s3.iam.query import (
     invalid,
     iso_time,
     not_supported,
+    note_action,
     query_response,
 )
 from objstore.s3.iam.role_sessions import SessionRequest
@@ -89,6 +91,7 @@ def respond(
         key = authentication.signed_for_sts(environ, body, now_s) if is_sts_request(environ) else None
         # MinIO's SDK for Python sends the parameters of an unsigned request in the query.
         form = form_of(body if body or key is not None else environ.get("QUERY_STRING", "").encode("latin-1"))
+        note_action(environ, form)
         action, parameters = form.get("Action", ""), _checked(form)
         if action == _WEB_IDENTITY:
             return action, _assume_role_with_web_identity(environ, verifier, parameters, int(now_s))
@@ -164,6 +167,7 @@ def _assume_role_with_web_identity(
         identity = verifier.verify(token)
     except IdTokenRefused as error:
         raise QueryRefused(error.code, str(error)) from None
+    notes_of(environ).detail += f" Provider={identity.issuer} Subject={identity.claims['sub']}"
     key, temporary, audience = role_sessions.assume_with_web_identity(environ, identity, arn, asked)
     fields: Fields = [("SubjectFromWebIdentityToken", identity.claims["sub"]), ("Audience", audience)]
     return [*_role_session(key, temporary), *fields, ("Provider", identity.issuer), ("StorageAccount", key.account)]

@@ -16,6 +16,7 @@ from objstore.http.server.gateways import url_scheme
 from objstore.http.status import HTTPStatus, status_line
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.call import S3Call
 from objstore.s3.failures import s3_error_of
@@ -71,6 +72,8 @@ class WebsiteRequest:
         if not is_bucket_name(self._bucket):
             raise S3Error("NoSuchBucket", fields={"BucketName": self._bucket})
         key = target_of(self._environ["PATH_INFO"], self._bucket).key or ""
+        notes = notes_of(self._environ)
+        notes.action, notes.bucket, notes.key = f"{self._method.title()}WebsitePage", self._bucket, key
         call = S3Call(self._app, self._environ, S3Target(self._bucket), {}, None, None, self._settings)
         site = stored_website(self._bucket, call.known_sysmeta)
         if self._method == "OPTIONS":

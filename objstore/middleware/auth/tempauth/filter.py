@@ -21,6 +21,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, lru_cache
 from typing import Any
+from urllib.parse import unquote
 
 from objstore.authz import key_tokens, swift_acl
 from objstore.authz.access_keys import AccessKey, AccessKeys, Identify, UserDirectoryUnavailable
@@ -30,6 +31,7 @@ from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError, with_location
 from objstore.config.settings import reads
+from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import BadRequest, InvalidName
 from objstore.core.names import quoted, text_of
 from objstore.http.server.gateways import url_scheme
@@ -51,6 +53,7 @@ from objstore.http.wsgi.environ import (
 )
 from objstore.http.wsgi.hooks import CorsService
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import HTML, Response, page
 from objstore.middleware.auth.denial import claim, error_page, refusal, revoke_override, unauthorized
 from objstore.middleware.auth.tempauth.access import RESELLER_ADMIN, RESELLER_READER, TempauthAccess
@@ -257,6 +260,7 @@ class Tempauth:
         if key is None or not hmac.compare_digest(claims.binding, access_key_binding(key.id, key.secret)):
             return False
         key.identify(environ)
+        notes_of(environ).access_key = key.id
         return True
 
     def _identify(self, environ: Environ, groups: str) -> None:
@@ -300,6 +304,7 @@ class Tempauth:
         pair = self._valid_access_key(claims, now)
         if pair is None:
             return None
+        notes_of(environ).access_key = pair.id
         return member.groups if pair.is_owners else self._limited_groups(member.user)
 
     def _limited_groups(self, user: User) -> str:
@@ -377,7 +382,9 @@ class Tempauth:
         scripts: CorsService | None = environ.get(SCRIPTS)
         if scripts is not None and environ["REQUEST_METHOD"] == "OPTIONS":
             return scripts.preflight(Request(environ), "GET, OPTIONS")
-        return self._with_cors(environ, self._issue_token(environ))
+        response = self._issue_token(environ)
+        _note_login(environ, response)
+        return self._with_cors(environ, response)
 
     def _with_cors(self, environ: Environ, response: Response) -> Response:
         """Adds CORS headers to a login response, so that scripts from the origins that the cluster allows can read
@@ -491,6 +498,20 @@ class Tempauth:
             scheme = url_scheme(environ)
         host = environ.get("HTTP_HOST") or f"{environ.get('SERVER_NAME', 'localhost')}:{environ.get('SERVER_PORT', 80)}"
         return url.replace("$HOST", f"{scheme}://{host}")
+
+
+def _note_login(environ: Environ, response: Response) -> None:
+    """Notes for the request's record who has logged in, or has tried to."""
+    notes = notes_of(environ)
+    name = (environ.get("HTTP_X_AUTH_USER") or environ.get("HTTP_X_STORAGE_USER") or "")[:256]
+    name = text_of(name) if _is_text(name) else ""
+    notes.action = "Login"
+    if response.status != HTTPStatus.OK:
+        notes.detail = f"name={name if ':' in name else abbreviated(name)}"
+    elif _USER_HEADER in response.headers:
+        notes.user, notes.access_key = unquote(response.headers[_USER_HEADER]), name
+    else:
+        notes.user = name
 
 
 @lru_cache(maxsize=_CACHED_TOKENS)

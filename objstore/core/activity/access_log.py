@@ -1,0 +1,3 @@
+"""The access logs of buckets."""
+
+LOGGING_SYSMETA = "objstore-logging"
