@@ -12,6 +12,7 @@
     DIR/log/changes.log                   the journal of administrative changes (admin/journal.py)
     DIR/cache/<node>/*.recon              the daemons' reports of their passes
     DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
+    DIR/cache/records/                    the recent records of requests and commands (0700)
     DIR/run/                              the supervisor's control socket and lock (0700)
 
 A cluster exists if DIR/etc exists. Init writes everything to a draft directory and renames it to DIR/etc last.
@@ -63,6 +64,11 @@ class ClusterDirectory:
         """The file with the local proxy's request statistics for the last 24 hours
         (http/telemetry/request_history.py)."""
         return self.root / "cache" / "requests.day"
+
+    @property
+    def recent_records(self) -> Path:
+        """The directory of the spool of records (cluster/activity/node_records.py)."""
+        return self.root / "cache" / "records"
 
     @property
     def exists(self) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, ServerFile
 from objstore.config.cluster import load_cluster
@@ -30,12 +31,14 @@ from objstore.http.telemetry.request_counts import GAUGE_INTERVAL_S, RequestCoun
 from objstore.http.telemetry.request_history import RequestHistory
 from objstore.http.wsgi.environ import Recorder, WSGIApp
 from objstore.middleware.monitoring.activity import feed as request_feed
+from objstore.middleware.monitoring.activity import losses
 from objstore.middleware.monitoring.metrics import Metrics, ScrapeRenderer
 from objstore.middleware.monitoring.node_metrics import NodeMetrics, StorageMetricSources
 from objstore.middleware.monitoring.recon_drives import ReconDrives
 from objstore.middleware.monitoring.request_metrics import RequestMetrics
 from objstore.middleware.monitoring.statsd import sender_of
 from objstore.node import certificates
+from objstore.node.activity import ProxyActivity
 from objstore.node.admission import admission_of
 from objstore.node.assembly import build
 from objstore.node.config_lease import ConfigLease
@@ -71,6 +74,7 @@ def programs(
     # The shared memory is created before the fork, so that all workers see each other's changes.
     generations.create()
     leases.create()
+    losses.shared_rows()
     servers = tuple(servers)
     _connect_console(servers)
     found = []
@@ -140,10 +144,12 @@ def serve(
             with write_notes.using(shared_notes):
                 app, notes = build(server.ini, server.role)
             app = with_metrics(with_gate(app), server, counts)
+        cluster = load_cluster(server.swift_dir)
+        records = NodeRecords.beside(server.swift_dir, cluster.recording, str(_recon_cache(server)))
+        activity = None if feed is None else ProxyActivity(feed, records, app)
         if lease is not None and server.role in CLIENT_FACING_ROLES:
             app = lease.guarding(app, server.role, stop)
         tls = tls_context(server)
-        limits = load_cluster(server.swift_dir).limits
     except ConfigError as error:
         raise CannotStart([str(problem) for problem in error.problems]) from None
     if worker.program.index == 0:
@@ -153,7 +159,9 @@ def serve(
     # In a proxy, the proxy-logging filter counts client requests in more detail.
     recorder = None if server.role in CLIENT_FACING_ROLES else counts.note
     share = None if shares is None else ConnectionShare(shares, worker.program.index)
-    http = http_server(server, sock, app, tls, limits, recorder, share)
+    http = http_server(server, sock, app, tls, cluster.limits, recorder, share)
+    if activity is not None:
+        activity.start(serves_targets=worker.program.index == 0)
     task = green.spawn(http.serve)
     green.spawn(_update_gauges, http, counts)
     history = None if history_file is None else RequestHistory(history_file, counts, time.time)
@@ -177,8 +185,8 @@ def serve(
     http.drain(worker.grace_s)
     sock.close()  # Once no process has the socket, new clients are refused instead of left waiting.
     task.join()
-    if feed is not None:
-        feed.flush()
+    if activity is not None:
+        activity.stop()
     shutdown.run(shutdown_hooks)
     counts.count()
     if history is not None:

@@ -62,7 +62,7 @@ _BUCKET_ACTIONS = {
         "ownershipControls": "PutBucketOwnershipControls", "policy": "PutBucketPolicy",
         "publicAccessBlock": "PutBucketPublicAccessBlock", "tagging": "PutBucketTagging",
         "versioning": "PutBucketVersioning", "website": "PutBucketWebsite",
-        "object-lock": "PutBucketObjectLockConfiguration",
+        "object-lock": "PutBucketObjectLockConfiguration", "logging": "PutBucketLogging",
     },
     "DELETE": {
         "": "DeleteBucket", "cors": "PutBucketCORS", "lifecycle": "PutLifecycleConfiguration",

@@ -18,6 +18,7 @@ from objstore.s3.call import S3Call
 from objstore.s3.operations import (
     attributes,
     bucket_encryption,
+    bucket_logging,
     buckets,
     cors,
     deletions,
@@ -52,6 +53,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     lifecycle.OPERATIONS,
     notifications.OPERATIONS,
     bucket_encryption.OPERATIONS,
+    bucket_logging.OPERATIONS,
     versions.OPERATIONS,
     object_lock.OPERATIONS,
     attributes.OPERATIONS,

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-S3, SWIFT, IAM, STS, ADMIN, CONSOLE, COMMAND = APIS = ("s3", "swift", "iam", "sts", "admin", "console", "command")
-"""The values of RequestRecord.api. `admin` is MinIO's admin API."""
+APIS = ("s3", "swift", "iam", "sts", "admin", "console", "command", "system")
+"""The values of RequestRecord.api. `admin` is MinIO's admin API, and `system` marks a loss_record()."""
+S3, SWIFT, IAM, STS, ADMIN, CONSOLE, COMMAND, SYSTEM = APIS
 COPY_SOURCE_ACTION = "GetCopySource"
 """The action of the item for the object that a copy reads."""
 
@@ -33,6 +34,7 @@ class AccessLogFacts(NamedTuple):
 
     settings: The stored logging setting of each logged bucket that the request touched, by (account, bucket).
     signature: AWS4-HMAC-SHA256, AWS, or "" for a request without an S3 signature.
+    content_bytes: The size of an uploaded object if its body is framed in chunks, and otherwise 0.
     """
 
     settings: Mapping[tuple[str, str], str]
@@ -42,6 +44,7 @@ class AccessLogFacts(NamedTuple):
     signature: str = ""
     is_presigned: bool = False
     tls_version: str = ""
+    content_bytes: int = 0
 
 
 class RequestRecord(NamedTuple):
@@ -93,3 +96,8 @@ class RequestRecord(NamedTuple):
         """Yields a record for each item, which has the request's ID and caller, and names its action in `detail`."""
         whole = self._replace(received_bytes=0, sent_bytes=0, detail=f"part of {self.action}", items=())
         return (whole._replace(**item._asdict()) for item in self.items)
+
+
+def loss_record(at_s: float, count: int) -> RequestRecord:
+    """Returns the record that takes the place of lost ones in an audit log."""
+    return RequestRecord(at_s, "", SYSTEM, "RecordsLost", error="RecordsLost", detail=f"count={count}")

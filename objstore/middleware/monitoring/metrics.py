@@ -30,6 +30,7 @@ from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import call, child_environ
 from objstore.middleware.auth.tempauth.tokens import derived_key
 from objstore.middleware.monitoring import node_metrics
+from objstore.middleware.monitoring.activity.losses import LOST_RECORDS, loss_family
 from objstore.middleware.monitoring.node_metrics import NodeMetrics
 from objstore.runtime import green
 from objstore.runtime.telemetry import exposition
@@ -42,7 +43,7 @@ TOLERATED = MetricDefinition(
     "Number of further drives that may fail before a policy's data, reads or writes are affected.",
     ("policy", "of"),
 )
-DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS, TOLERATED)
+DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS, TOLERATED, LOST_RECORDS)
 """The definitions of all metrics."""
 NODE_TIMEOUT_S = 1.0
 """The timeout for reading the node's state, so that a stalled drive cannot block a scrape. Prometheus waits 10 s."""
@@ -81,6 +82,7 @@ class ScrapeRenderer:
                 for purpose, count in counts.items():
                     tolerated.add(count, policy, purpose)
             yield tolerated
+            yield loss_family()
 
     def _node_families(self) -> list[MetricFamily]:
         """Returns the node's metrics. While a drive stalls, returns the previous values, whose age a metric reports."""

@@ -21,7 +21,6 @@ _ERRORS = {
 _DOCUMENTS: dict[str, tuple[str, Content]] = {
     "abac": ("AbacStatus", [("Status", "Disabled")]),
     "accelerate": ("AccelerateConfiguration", ""),
-    "logging": ("BucketLoggingStatus", ""),
     "requestPayment": ("RequestPaymentConfiguration", [("Payer", "BucketOwner")]),
 }
 """The root element and the content of each document."""

@@ -46,6 +46,13 @@ SCHEMAS: Mapping[str, Schema] = {
             "Grant*": {"Grantee": _texts("ID DisplayName URI EmailAddress Type"), "Permission": TEXT},
         },
     },
+    "BucketLoggingStatus": {
+        "LoggingEnabled": {
+            **_texts("TargetBucket TargetPrefix"),
+            "TargetGrants": Unsupported("grants on log objects", ("",)),
+            "TargetObjectKeyFormat": {"SimplePrefix": TEXT, "PartitionedPrefix": _texts("PartitionDateSource")},
+        },
+    },
     "CORSConfiguration": {
         "CORSRule*": _texts("ID AllowedOrigin* AllowedMethod* AllowedHeader* ExposeHeader* MaxAgeSeconds"),
     },

@@ -55,10 +55,8 @@ def record_of(
         target = redacted_target(target)
     if is_s3 or notes.api:
         api, bucket, key = notes.api or S3, notes.bucket, notes.key
-        level, selector = (
-            OBJECT if key else BUCKET if bucket else SERVICE,
-            s3_selector(parameters) if parameters else "",
-        )
+        level = OBJECT if key else BUCKET if bucket else SERVICE
+        selector = s3_selector(parameters) if parameters else ""
         action = notes.action or _s3_action(method, level, selector, is_copy=s3_source is not None)
         account, path = _located(notes.decisions, bucket, key)
         version_id, source = parameters.get("versionId", ""), s3_source
@@ -102,6 +100,7 @@ def record_of(
 
 def access_log_facts(environ: Environ, settings: Mapping[tuple[str, str], str]) -> AccessLogFacts:
     s3: S3Request | None = environ.get(keys.S3_REQUEST)
+    length = environ.get("HTTP_X_AMZ_DECODED_CONTENT_LENGTH", "")[:18]
     return AccessLogFacts(
         settings,
         environ.get("SERVER_PROTOCOL", ""),
@@ -110,6 +109,7 @@ def access_log_facts(environ: Environ, settings: Mapping[tuple[str, str], str]) 
         "" if s3 is None else s3.signature,
         s3 is not None and s3.is_url,
         environ.get(TLS_VERSION, ""),
+        int(length) if length.isascii() and length.isdigit() else 0,
     )
 
 
