@@ -1,4 +1,4 @@
-"""The audit log DIR/log/changes.log, which records who changed what with a command or in the browser console.
+"""The journal DIR/log/changes.log, which records who changed what with a command or in the browser console.
 
 Each change is one line that contains the equivalent command. Keys and secrets are never logged.
 
@@ -12,16 +12,31 @@ import logging
 import os
 import pwd
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 
 from objstore.cluster.directory import ClusterDirectory
 from objstore.runtime.telemetry.logs import LineRecord, RotatedFile
 
 _ROLE = "changes"
+_collected: ContextVar[list[str]] = ContextVar("noted changes")
+
+
+@contextmanager
+def collecting() -> Iterator[list[str]]:
+    """Provides the list of the changes that this thread notes within the block, for a record of the audit log."""
+    changes: list[str] = []
+    token = _collected.set(changes)
+    try:
+        yield changes
+    finally:
+        _collected.reset(token)
 
 
 def note(directory: ClusterDirectory, author: str, *words: str) -> None:
     """Records a change. `words` is the equivalent command, without DIR."""
+    _collected.get([]).append(shlex.join(words))
     directory.log.mkdir(exist_ok=True)
     file = RotatedFile(directory.log_file(_ROLE, "-"))
     try:

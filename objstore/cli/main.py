@@ -32,6 +32,7 @@ COMMANDS = {
     "status": "show the health, the capacity, the nodes and the drives of a running cluster",
     "ready": "exit with 0 if the local proxy can store data, for health checks and scripts",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
+    "trace": "follow the requests of all nodes live, or search the recent ones",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
     "env": "print the settings for aws, rclone, s3cmd, mc and swift",
     "down": "stop a running cluster",
@@ -65,6 +66,8 @@ COMMANDS = {
 _OBJECT_COMMANDS = frozenset(
     {"bucket", "ls", "cp", "rm", "stat", "versions", "expire", "tag", "lock", "temp-url", "access", "share"}
 )
+_UNRECORDED = _OBJECT_COMMANDS | {"status", "ready", "iam", "import"}
+"""The commands without an audit record: health checks, and clients whose requests the proxy records."""
 _WITH_VARIABLES = frozenset({"up", "init"})
 """Commands that also take each option from the variable OBJSTORE_<OPTION>."""
 _SUBCOMMANDS = {
@@ -112,7 +115,16 @@ def main(
 
     def run() -> int:
         use_default_cluster(parser, argv[1:], terminal.environ)
-        return int(command.run(parse(parser, argv[1:]), terminal))
+        arguments = parse(parser, argv[1:])
+        if argv[0].partition(" ")[0] in _UNRECORDED:
+            return int(command.run(arguments, terminal))
+        from objstore.cli import recording  # The import is deferred, so that health checks start quickly.
+
+        action, detail = f"{argv[0]} {vars(arguments).get('action', '')}", recording.shown_arguments(parser, arguments)
+        swift_dir = recording.swift_dir_of_command(arguments, terminal.environ)
+        return recording.recorded(
+            partial(command.run, arguments, terminal), swift_dir, action.strip(), detail, terminal
+        )
 
     return run_command(run, terminal)
 

@@ -20,17 +20,22 @@ from pathlib import Path
 from typing import cast
 
 from objstore import __version__
+from objstore.admin import journal
 from objstore.admin.remote.errors import refusal_to_json
 from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.admin.users.user_file import UserError
+from objstore.authz.reasons import ALL_ACCOUNTS, NO_RULE, describe_reason
+from objstore.cluster.activity.node_records import NodeRecords
+from objstore.cluster.activity.pages import RecordQuery
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
+from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import cluster, drives, nodes, users
+from objstore.console.api import cluster, drives, nodes, records, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -40,7 +45,9 @@ from objstore.console.keystone_login import KeystoneLogin
 from objstore.console.openid.login import OpenIdLogin
 from objstore.console.openid.setup import configured_login
 from objstore.console.page_files import PageFiles
+from objstore.console.recording import record_when_finished
 from objstore.console.settings import ConsoleSettings
+from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import DomainError
 from objstore.core.names import text_of
 from objstore.http.status import HTTPStatus
@@ -48,9 +55,12 @@ from objstore.http.wsgi import management
 from objstore.http.wsgi.environ import Environ, StartResponse
 from objstore.http.wsgi.errors import status_of
 from objstore.http.wsgi.management import read_body, request_of, response_of
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import JSON
+from objstore.middleware.monitoring.activity.recorder import NodeRecorder
 from objstore.middleware.signed.tempurl_signature import signed_query
 from objstore.runtime.green import ThreadPool, monotonic
+from objstore.runtime.process import shutdown
 
 _BODY_MAX = 16_384
 _PATH_MAX = 4096
@@ -71,6 +81,7 @@ class ConsoleApp:
         directory: ClusterDirectory | None,
         forwarder: ProxyForwarder | None = None,
         openid: OpenIdLogin | None = None,
+        recorder: NodeRecorder | None = None,
     ) -> None:
         """Stores the dependencies.
 
@@ -78,6 +89,7 @@ class ConsoleApp:
         directory: The cluster that administrators see, or None to disable administration.
         forwarder: None if the pages send their requests directly to the proxy.
         openid: None if single sign-on is not configured.
+        recorder: Receives the records of the requests to the API.
         """
         self._pages = pages
         self._endpoint = endpoint
@@ -86,6 +98,7 @@ class ConsoleApp:
         self._directory = directory
         self._forwarder = forwarder
         self._openid = openid
+        self._recorder = recorder
         self._threads = ThreadPool(_THREADS)
         self._pace = MoveRateEstimator(monotonic)
 
@@ -105,6 +118,8 @@ class ConsoleApp:
     def _respond(self, request: management.Request) -> management.Response:
         method = "GET" if request.method == "HEAD" else request.method
         path, name = _route(request.path_info)
+        if self._recorder is not None and ((method, path) in ADMINISTRATION or (method, path) in _RECORDED_ROUTES):
+            record_when_finished(self._recorder, request.environ, f"{method} {path.removeprefix('/api/v1/')}")
         if (method, path) in ROUTES:
             return ROUTES[method, path](self, request)
         if (method, path) in ADMINISTRATION:
@@ -137,13 +152,20 @@ class ConsoleApp:
     def log_in(self, request: management.Request) -> management.Response:
         if self._keystone is None:
             return _error_response(HTTPStatus.NOT_FOUND, "this cluster does not use Keystone; log in at its proxy")
-        return _json(self._keystone.log_in(Fields.parse(read_body(request, _BODY_MAX), "body")))
+        fields, notes = Fields.parse(read_body(request, _BODY_MAX), "body"), notes_of(request.environ)
+        notes.detail = f"name={abbreviated(fields.text('user'))}"
+        found = self._keystone.log_in(fields)
+        notes.user, notes.detail = fields.text("user"), ""
+        return _json(found)
 
     def begin_openid_login(self, request: management.Request) -> management.Response:
         return _json(self._openid_login().begin(Fields.parse(read_body(request, _BODY_MAX), "body")))
 
     def finish_openid_login(self, request: management.Request) -> management.Response:
-        return _json(self._openid_login().finish(Fields.parse(read_body(request, _BODY_MAX), "body"), request.environ))
+        found = self._openid_login().finish(Fields.parse(read_body(request, _BODY_MAX), "body"), request.environ)
+        notes = notes_of(request.environ)
+        notes.user, notes.detail = found["user"], f"role={found['role']}"
+        return _json(found)
 
     def _openid_login(self) -> OpenIdLogin:
         if self._openid is None:
@@ -154,6 +176,7 @@ class ConsoleApp:
         """Signs a temporary URL. Browsers offer HMAC only to pages that are served over HTTPS or from localhost."""
         fields = Fields.parse(read_body(request, _BODY_MAX), "body")
         path, key = fields.long_text("path", _PATH_MAX), fields.text("key", _KEY_MAX)
+        notes_of(request.environ).detail = f"path={path}"
         return _json({"query": signed_query("GET", path, fields.number("expires", 1), key, "sha256")})
 
     def _administer(
@@ -162,6 +185,8 @@ class ConsoleApp:
         caller = self._callers.authenticate(request.environ)
         if caller.status != HTTPStatus.OK:
             return _error_response(caller.status, "expected a valid token in X-Auth-Token")
+        notes = notes_of(request.environ)
+        notes.user, notes.rule = caller.name, describe_reason(ALL_ACCOUNTS if caller.is_administrator else NO_RULE)
         if not caller.is_administrator:
             return _error_response(
                 HTTPStatus.FORBIDDEN, "only a cluster administrator (reseller admin) may access the cluster"
@@ -172,9 +197,19 @@ class ConsoleApp:
                 "administration is disabled, because cluster_directory is not set in this console's file",
             )
         admin_request = AdminRequest(self._directory, caller.name, self._pace, name, read_body(request, _BODY_MAX))
+        if handler is records.query and RecordQuery.parse(admin_request.body).cursors:
+            notes.action = ""  # The polls of a trace would fill that trace.
+
+        def run() -> object:
+            with journal.collecting() as changes:
+                try:
+                    return handler(admin_request)
+                finally:
+                    notes.detail = "; ".join(changes)
+
         try:
             # Run in a native thread, because drives and other nodes may stall.
-            return _json(self._threads.run(handler, admin_request))
+            return _json(self._threads.run(run))
         except (DomainError, ChangeRefused, UserError, ConfigError) as error:
             return _json(refusal_to_json(error), status_of(error) or HTTPStatus.CONFLICT)
 
@@ -186,10 +221,12 @@ ROUTES: Mapping[tuple[str, str], Callable[[ConsoleApp, management.Request], mana
     ("POST", "/api/v1/openid-logins"): ConsoleApp.finish_openid_login,
     ("POST", "/api/v1/links"): ConsoleApp.link,
 }
+_RECORDED_ROUTES = {route for route in ROUTES if route[0] == "POST"}
 ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/cluster"): cluster.status,
     ("GET", "/api/v1/requests"): cluster.requests,
     ("GET", "/api/v1/requests/MINUTES"): cluster.requests,
+    ("POST", "/api/v1/record-queries"): records.query,
     ("GET", "/api/v1/traffic"): cluster.traffic,
     ("GET", "/api/v1/totals"): cluster.totals,
     ("GET", "/api/v1/rings"): cluster.rings,
@@ -262,7 +299,10 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     forwarder = None if settings.storage_endpoint else ProxyForwarder.to_proxy(proxy)
     callers, keystone = ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini)
     openid = configured_login(settings, proxy)
-    return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder, openid)
+    recording, recon_cache = load_cluster(proxy.swift_dir).recording, proxy.settings.recon_cache_path
+    recorder = NodeRecorder(NodeRecords.beside(proxy.swift_dir, recording, recon_cache))
+    shutdown.register(recorder.flush)
+    return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder, openid, recorder)
 
 
 def _proxy_conf(settings: ConsoleSettings, global_conf: Mapping[str, str]) -> Path:

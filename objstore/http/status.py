@@ -158,5 +158,10 @@ def status_line(code: int) -> str:
     return _LINES.get(code) or f"{code} Unknown"
 
 
+def error_name(code: int) -> str:
+    """Returns the reason phrase of an error status without its spaces, or "" for another status."""
+    return status_line(code)[4:].replace(" ", "") if code >= 400 else ""
+
+
 def is_success(code: int) -> bool:
     return 200 <= code < 300

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 
+from objstore.cluster.activity import node_records
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.http.wsgi.environ import WSGIApp
 from objstore.http.wsgi.internal_client import InternalClient
@@ -25,7 +26,7 @@ class ProxyActivity:
     def __init__(self, feed: RequestFeed, records: NodeRecords, app: WSGIApp) -> None:
         client = InternalClient(app, "objstore records")
         self._feed = feed
-        self._targets = records.settings.audit_targets
+        self._records = records
         self._recorder = NodeRecorder(records)
         self._bucket_logs = BucketLogWriter(client, records.settings.bucket_log_interval_s)
         self._shipper = AuditShipper(records, client, SystemClock())
@@ -33,6 +34,7 @@ class ProxyActivity:
 
     def start(self, *, serves_targets: bool) -> None:
         """Subscribes to the feed. One worker of a node `serves_targets`."""
+        node_records.begin(self._records)
         self._feed.subscribe(self._recorder.add, self._recorder.is_wanted)
         self._feed.subscribe(self._bucket_logs.add, lambda: False)
         if serves_targets:
@@ -53,5 +55,5 @@ class ProxyActivity:
 
     def _finish_audit_log(self) -> None:
         self._recorder.flush()
-        for target in self._targets:
+        for target in self._records.settings.audit_targets:
             self._shipper.ship(target)

@@ -20,6 +20,8 @@ from objstore.admin.reports.request_history import day_report
 from objstore.admin.reports.stored_totals import totals_report
 from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import apply_access_keys, apply_user_change
+from objstore.cluster.activity.node_records import NodeRecords
+from objstore.cluster.activity.pages import node_response
 from objstore.cluster.agent import service
 from objstore.cluster.agent.app import AgentApp
 from objstore.cluster.agent.client import is_multi_node
@@ -124,6 +126,7 @@ def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.S
                 "config": partial(node_values, directory),
             },
             configure=partial(replica.receive, directory),
+            records=partial(node_response, NodeRecords.beside(directory.etc)),
         )
         tls = server_context(str(directory.etc / CERTIFICATE_FILE), str(directory.etc / KEY_FILE))
     except DomainError as error:

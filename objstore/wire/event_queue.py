@@ -31,6 +31,8 @@ EVENTS_ACCOUNT = ".events"
 REGISTRY = "targets"
 _INTENT, _EVENT, _JSON = "application/x-event-intent", "application/x-event", "application/json"
 _POLICY = 0
+AUDIT_BATCH = "application/x-audit-batch"
+"""The content type of an entry that holds lines of the audit log instead of an event (audit_batch.py)."""
 
 
 class DeliveryReport(NamedTuple):
@@ -54,12 +56,13 @@ class TargetRegistry:
 
 
 class QueuedEvent(NamedTuple):
-    """An entry of a queue. `event` is None if this release cannot read the entry."""
+    """An entry of a queue. `event` is None if this release cannot read the entry, or if it has `audit_batch`."""
 
     target: str
     name: str
     event: ObjectEvent | None
     is_intent: bool = False
+    audit_batch: str = ""
 
     @property
     def queued_at(self) -> Timestamp:
@@ -84,6 +87,8 @@ def queue_of(target: str) -> str:
 
 def queued_event(target: str, row: Mapping[str, Any]) -> QueuedEvent:
     """Parses a row of a queue's listing."""
+    if row["content_type"] == AUDIT_BATCH:
+        return QueuedEvent(target, row["name"], None, audit_batch=row["hash"])
     try:
         content = json.loads(row["hash"])
         event = ObjectEvent(**{name: content[name] for name in ObjectEvent._fields if name in content})

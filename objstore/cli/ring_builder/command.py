@@ -9,11 +9,16 @@ Exit codes: 0 success; 1 success with a warning, or nothing to do; 2 error.
 from __future__ import annotations
 
 import contextlib
+import os
 import re
+import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 from typing import TextIO
 
+from objstore.cli.recording import recorded
 from objstore.cli.ring_builder import devices, views
 from objstore.cli.ring_builder.files import RingFiles
 from objstore.cli.ring_builder.parser import DEFAULT_COMMAND, make_parser
@@ -24,7 +29,7 @@ from objstore.cli.ring_builder.session import (
     RingBuilderCommandError,
     RingBuilderSession,
 )
-from objstore.cli.terminal import stop_writing
+from objstore.cli.terminal import Terminal, stop_writing
 from objstore.core.errors import DomainError
 from objstore.core.text_files import TextEncodingError
 from objstore.ring.builder.state import RebalanceReport, RingBuilder
@@ -47,7 +52,7 @@ def main(
 ) -> int:
     """Runs the command and returns the exit code.
 
-    argv excludes the program name, and environ is accepted but unused.
+    argv excludes the program name. A change of a builder beside a swift.conf is added to that node's audit log.
     """
     argv = sys.argv[1:] if argv is None else argv
     stdin, stdout, stderr = stdin or sys.stdin, stdout or sys.stdout, stderr or sys.stderr
@@ -57,9 +62,20 @@ def main(
     except SystemExit as end:  # argparse has printed the help (0) or a usage error (2).
         return EXIT_ERROR if end.code else EXIT_OK
     files = RingFiles.of(arguments.builder_file, Fs(), SystemClock())
-    session = RingBuilderSession(arguments, files, stdin, stdout, stderr)
+    run = partial(_exit_code, RingBuilderSession(arguments, files, stdin, stdout, stderr), stdout)
+    if arguments.command in _READ_ONLY:
+        return run()
+    terminal, swift_dir = (
+        Terminal(stdout, stderr, os.environ if environ is None else environ),
+        Path(files.builder).parent,
+    )
+    return recorded(run, swift_dir, f"ring-builder {arguments.command}", shlex.join(argv), terminal)
+
+
+def _exit_code(session: RingBuilderSession, stdout: TextIO) -> int:
+    files = session.files
     try:
-        code = _run(arguments.command, session, files)
+        code = _run(session.arguments.command, session, files)
         stdout.flush()
         return code
     except BrokenPipeError:

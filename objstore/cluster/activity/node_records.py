@@ -117,3 +117,17 @@ def _rotate(path: Path, kept: int) -> None:
         with suppress(FileNotFoundError):
             os.replace(f"{path}.{number}", f"{path}.{number + 1}")
     os.replace(path, f"{path}.1")
+
+
+_of_this_process: NodeRecords | None = None
+
+
+def begin(records: NodeRecords) -> None:
+    """Sets the result of of_this_process(). A proxy worker calls this before it serves requests."""
+    global _of_this_process
+    _of_this_process = records
+
+
+def of_this_process() -> NodeRecords | None:
+    """Returns the records of this process's node, or None if it is not a worker of a proxy."""
+    return _of_this_process

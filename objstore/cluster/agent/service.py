@@ -111,6 +111,7 @@ class Agent:
     users, token_keys, access_keys: Update the file of this node's proxy. They are None if the node has no proxy.
     reports: The reports that administrators on other nodes can request.
     configure: Applies the cluster's configuration in a request body, and returns the response body.
+    records: Returns the response to a query of the records of requests, given this node's name and the query.
     """
 
     def __init__(
@@ -129,6 +130,7 @@ class Agent:
         access_keys: PutAccessKeys | None = None,
         reports: Reports | None = None,
         configure: Callable[[bytes], bytes] | None = None,
+        records: Callable[[str, bytes], bytes] | None = None,
     ) -> None:
         self.membership = membership
         self.verifier = verifier
@@ -138,6 +140,7 @@ class Agent:
         self._access_keys = access_keys
         self._reports = reports or {}
         self._configure = configure
+        self._records = records
         self._directory = directory
         self._calls = calls
         self._fs = fs
@@ -411,6 +414,12 @@ class Agent:
                 self._access_keys(lines)
         return b""
 
+    def query_records(self, body: bytes) -> bytes:
+        """Returns this node's part of a trace or a search (cluster/activity/pages.py)."""
+        if self._records is None or self.membership.me is None:
+            raise NoReport("this node keeps no records of requests")
+        return self._records(self.membership.me.name, body)
+
     def report(self, name: str) -> bytes:
         """Returns one of this node's reports, for an administrator who views the whole cluster."""
         if name not in self._reports:
@@ -564,6 +573,7 @@ def open_agent(
     access_keys: PutAccessKeys | None = None,
     reports: Reports | None = None,
     configure: Callable[[bytes], bytes] | None = None,
+    records: Callable[[str, bytes], bytes] | None = None,
 ) -> Agent:
     """Builds the agent of the node in a directory.
 
@@ -580,7 +590,7 @@ def open_agent(
 
     calls = AgentRpc(keys.signing, membership.node_id, now_ms=now_ms, round_s=round_s)
     verifier = Verifier(keys.accepted, fingerprint, now_ms)
-    handlers = users, token_keys, access_keys, reports, configure
+    handlers = users, token_keys, access_keys, reports, configure, records
     return Agent(directory, membership, keys, verifier, calls, at_once, fs, clock, wake, *handlers)
 
 

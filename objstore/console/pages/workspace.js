@@ -18,6 +18,7 @@ import { Iam } from "./identities/iam.js";
 import { ADDRESS as IDENTITIES, identitiesView } from "./identities/view.js";
 import { objectsView } from "./objects.js";
 import { overviewView } from "./overview.js";
+import { recordsView } from "./records.js";
 import { RequestError } from "./requests.js";
 import { ringsView } from "./rings.js";
 import { Uploads } from "./uploads.js";
@@ -31,6 +32,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/overview", text: "Overview", picture: "overview", view: overviewView },
     { href: "#/cluster", text: "Status", picture: "nodes", view: clusterView },
     { href: "#/cluster/requests", text: "Requests", picture: "chart", view: historyView },
+    { href: "#/cluster/activity", text: "Activity", picture: "search", view: recordsView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
     { href: "#/cluster/configuration", text: "Configuration", picture: "sliders", view: configurationView },
 ]);

@@ -22,7 +22,7 @@ from objstore.http.server.handshake import ConnectionAdmission, ConnectionGate
 from objstore.http.server.limits import ServerLimits
 from objstore.http.transport.stream import PlainStream, prepare
 from objstore.http.transport.tls import TlsStream
-from objstore.http.wsgi.environ import Environ, Recorder, WSGIApp
+from objstore.http.wsgi.environ import IS_STOPPING, Environ, Recorder, WSGIApp
 from objstore.runtime import green
 from objstore.runtime.concurrency.watch import compact
 from objstore.runtime.process.current import release_memory
@@ -82,6 +82,7 @@ class Server:
         self.parked: dict[ServerConnection, None] = {}
         self._listener = _socket.socket(fileno=sock.fileno())
         self.environ = _shared_environ(sock.getsockname(), "http" if tls is None else "https")
+        self.environ[IS_STOPPING] = lambda: self.is_draining
         self._tls = tls
         self._requires_proxy_line = requires_proxy_line
         self._admission = admission

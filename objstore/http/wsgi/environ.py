@@ -59,6 +59,8 @@ SOURCE = "objstore.source"
 """A short name of the filter that made this subrequest. It is None for a client's own request."""
 FINISH = "objstore.finish"
 """A list of Finish callbacks, which the server calls when the response has been sent or has failed."""
+IS_STOPPING = "objstore.is_stopping"
+"""A function that returns whether the server has begun a graceful stop. A response without an end must then end."""
 ERRORS = "objstore.errors"
 """A list to which each Response with a cause appends its (status, error), for a caller that translates errors
 (subrequest.call_with_errors). It is usually absent."""

@@ -108,7 +108,9 @@ class Authentication:
         claim = signature_v4.claim_of_header(environ.get("HTTP_AUTHORIZATION", ""), environ, service=service)
         # IAM has no regions, and its clients always sign for us-east-1.
         content = hashlib.sha256(body).hexdigest()
-        return self._version_4(environ, claim, now_s, content=content, has_region=service != "iam").key
+        key = self._version_4(environ, claim, now_s, content=content, has_region=service != "iam").key
+        notes_of(environ).user = key.user
+        return key
 
     def signed_for_admin(self, environ: Environ, body: bytes, now_s: float) -> AccessKey:
         """Like signed_for_sts(), for MinIO's admin API. Its clients sign for the service s3, and for no region."""

@@ -11,8 +11,10 @@ from objstore.authz.evaluation import session_policy_of
 from objstore.authz.iam.principal import IamPrincipal
 from objstore.authz.iam.service import principal_of
 from objstore.authz.policy.document import PolicyRequest
+from objstore.authz.reasons import ACCOUNT_OWNER, IDENTITY_POLICY, NO_RULE, describe_reason
 from objstore.authz.s3_acl import arn_of
 from objstore.http.wsgi.environ import SESSION, Environ
+from objstore.http.wsgi.request_notes import notes_of
 
 ActionValues = Mapping[str, Sequence[str]]
 """The condition values that belong to an action, by lower-case key."""
@@ -38,6 +40,7 @@ class IamCaller:
     def of_key(cls, environ: Environ, key: AccessKey) -> IamCaller:
         """Returns the signer of a request. Raises UserDirectoryUnavailable."""
         key.identify(environ)
+        notes_of(environ).rule = describe_reason(ACCOUNT_OWNER) if key.is_administrator and key.session is None else ""
         is_administrator = key.is_administrator and key.session is None
         return cls(environ, key.account, key.owner, key.user, is_administrator, principal_of(environ))
 
@@ -60,6 +63,8 @@ class IamCaller:
         if session_policy_of(self.environ) is not None:
             return False  # A session policy can allow only actions of S3.
         statement = None if self.principal is None else self.principal.decisive(request)
+        reason = NO_RULE if statement is None else (IDENTITY_POLICY, (statement.name,))
+        notes_of(self.environ).rule = describe_reason(reason)
         return None if statement is None else statement.allows
 
     def refusal_cause(self, request: PolicyRequest) -> str:

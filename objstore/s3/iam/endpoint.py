@@ -17,7 +17,7 @@ from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
 from objstore.authz.iam.service import IDENTITIES, DirectoryChangeRefused, IdentityService, principal_of
-from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE
+from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE, describe_reason
 from objstore.authz.s3_acl import owner_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -110,6 +110,9 @@ class IamEndpoint:
         # An account ACL can be withdrawn, so it must not let its users create keys or remove their own policies.
         is_by_acl = probe.get(keys.ACCESS_REASON, NO_RULE)[0] == ACCOUNT_ADMIN
         is_administrator = is_owner and not is_by_acl and not key_tokens.is_limited(probe)
+        notes_of(environ).rule = describe_reason(
+            probe.get(keys.ACCESS_REASON, NO_RULE) if is_administrator else NO_RULE
+        )
         home: ExternalUser | IamPrincipal | None = probe.get(EXTERNAL_USER) or probe.get(PRINCIPAL)
         owner = user.partition(":")[0]
         if home is not None and home.account == account:

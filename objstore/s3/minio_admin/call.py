@@ -13,6 +13,7 @@ from objstore.authz.iam.service import IdentityService
 from objstore.authz.policy.admin_actions import for_admin_actions
 from objstore.authz.policy.identity_policy import S3_ARN
 from objstore.http.wsgi.environ import RESELLER, Environ, WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.iam.caller import IamCaller
 from objstore.s3.minio_admin.messages import AdminFields, decrypted, denied, encrypted_response, invalid
@@ -41,6 +42,7 @@ class AdminCall:
     app: The rest of the pipeline.
     environ: The request, which has been identified as the caller's.
     key: The access key that signed the request and its body.
+    authenticate: Verifies that signature again, with the key as it is now.
     """
 
     app: WSGIApp
@@ -53,6 +55,7 @@ class AdminCall:
     query: Query
     body: bytes
     now_s: int
+    authenticate: Callable[[], AccessKey]
     is_authorized: bool = False
 
     # Authorization
@@ -85,6 +88,13 @@ class AdminCall:
             why = "A policy denies it." if verdict is False else "This needs a policy that names the action or admin:*."
             raise denied(f"{self.caller.arn} is not authorized to perform {action or self.action}. {why}")
         self.is_authorized = True
+
+    def repeated(self) -> AdminCall:
+        """Authenticates and authorizes the call again, for a response without an end. It can also raise S3Error."""
+        key = self.authenticate()
+        call = replace(self, key=key, caller=IamCaller.of_key(self.environ, key))
+        call.authorize()
+        return call
 
     def own_user(self, directory: IamDirectory) -> IamIdentity | None:
         """Returns the IAM user whose key has signed the request, or None for any other caller."""
@@ -140,7 +150,13 @@ class AdminCall:
     def encrypted_fields(self) -> AdminFields:
         """Decrypts the body. That is expensive, so the caller must have been authorized."""
         assert self.is_authorized
-        return AdminFields(decrypted(self.key.user, self.key.secret, self.body))
+        return self.fields(decrypted(self.key.user, self.key.secret, self.body))
+
+    def fields(self, data: bytes) -> AdminFields:
+        """Parses a JSON body, and notes the names in it for the request's record."""
+        fields = AdminFields(data)
+        notes_of(self.environ).detail = fields.summary()
+        return fields
 
     def encrypted(self, value: object) -> Response:
         return encrypted_response(self.key.user, self.key.secret, value)

@@ -6,11 +6,14 @@ METHOD /minio/admin/v3/ROUTE        signed like an S3 request, together with its
 from __future__ import annotations
 
 import re
+from functools import partial
 
 from objstore.authz.access_keys import UserDirectoryUnavailable
 from objstore.authz.iam.service import IDENTITIES, AccessKeyTaken, DirectoryChangeRefused, IdentityService
+from objstore.core.activity.record import ADMIN
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import TRANSACTION_ID, Environ, WSGIApp
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.runtime.clock import Clock
 from objstore.s3.auth.authentication import Authentication
@@ -45,6 +48,7 @@ def admin_response(
         return _run(app, environ, authentication, settings, clock.now().seconds)
     except Exception as error:  # This is the request boundary. A client of this API gets JSON for every failure.
         refused, request_id = _refusal_of(environ, error), environ.get(TRANSACTION_ID, "")
+    notes_of(environ).error = refused.code
     path = environ["PATH_INFO"].encode("latin-1").decode("utf-8", "replace")
     fields = {"Code": refused.code, "Message": refused.message, "Resource": path}
     response = json_response({**fields, "RequestId": request_id, "HostId": request_id}, refused.status)
@@ -59,6 +63,8 @@ def _run(
     parts = _PATH.fullmatch(environ["PATH_INFO"])
     assert parts is not None
     api, version, name = parts.groups("")
+    notes = notes_of(environ)
+    notes.api, notes.action = ADMIN, re.sub("[^A-Za-z0-9]", "", name[:64].title())
     body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX) if api == "admin" else b""
     if api == "admin" and version != _VERSION:
         # Clients that try version 4 first fall back to version 3 only after this status.
@@ -70,10 +76,13 @@ def _run(
         raise unsupported(name if api == "admin" else f"{api}/{name}")
     if not environ.get("HTTP_AUTHORIZATION", "").startswith(ALGORITHM):
         raise denied(f"The request must have an Authorization header that is signed with {ALGORITHM}.")
-    key = authentication.signed_for_admin(environ, body, now_s)
+    authenticate = partial(authentication.signed_for_admin, environ, body, now_s)
+    key = authenticate()
     caller, query = IamCaller.of_key(environ, key), query_of(environ)
     check_credentials(caller)
-    call = AdminCall(app, environ, settings, identities, key, caller, route.action, query, body, int(now_s))
+    call = AdminCall(
+        app, environ, settings, identities, key, caller, route.action, query, body, int(now_s), authenticate
+    )
     if not route.authorizes:
         call.authorize()
     response = route.run(call)

@@ -19,6 +19,8 @@ _derivations = green.ThreadPool(1)
 """A key derivation needs 64 MiB and a core, so a worker runs one at a time."""
 _turns = KeyedLock()
 
+_RECORDED_FIELDS = "accessKey targetUser user group members isRemove policies status newStatus size quota".split()
+
 
 class AdminRefused(DomainError):
     """An error response. `code` is the one that MinIO sends in the same case, because clients test it."""
@@ -101,6 +103,11 @@ class AdminFields:
         if not all(isinstance(each, str) for each in values):
             raise invalid(f"The field {name} must be a list of strings.")
         return values
+
+    def summary(self) -> str:
+        """Returns the fields that name users, groups, keys and policies, for the request's record."""
+        values = {name: self._content[name] for name in _RECORDED_FIELDS if self._content.get(name)}
+        return " ".join(f"{name}={json.dumps(value, separators=(',', ':'))[:256]}" for name, value in values.items())
 
     def check_all_read(self) -> None:
         """Refuses a field that has a value and would have no effect."""

@@ -9,7 +9,7 @@ from objstore.http.wsgi import capabilities, subrequest
 from objstore.http.wsgi.environ import OWNER
 from objstore.http.wsgi.response import Response
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
-from objstore.s3.minio_admin.messages import AdminFields, AdminRefused, invalid, json_response, not_implemented
+from objstore.s3.minio_admin.messages import AdminRefused, invalid, json_response, not_implemented
 from objstore.s3.protocol.errors import S3Error
 from objstore.s3.protocol.target import is_bucket_name
 
@@ -46,7 +46,7 @@ def _no_bucket() -> AdminRefused:
 
 def _set(call: AdminCall) -> Response:
     """Sets a quota, or removes it if it is 0. `mc` sends it as `quota`, and newer clients as `size`."""
-    bucket, fields = _bucket(call), AdminFields(call.body)
+    bucket, fields = _bucket(call), call.fields(call.body)
     size_bytes, older = fields.get("size", int, 0), fields.get("quota", int, 0)
     size_bytes = size_bytes or older
     if fields.text("quotatype") not in ("", "hard") or not is_settable(str(size_bytes)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from objstore.s3.minio_admin import policies, quotas, server_info, service_accounts, users
+from objstore.s3.minio_admin import policies, quotas, server_info, service_accounts, trace, users
 from objstore.s3.minio_admin.call import AdminRoute
 from objstore.s3.minio_admin.messages import AdminRefused, not_implemented
 
@@ -15,6 +15,7 @@ ROUTES: Mapping[tuple[str, str], AdminRoute] = {
     **service_accounts.ROUTES,
     **quotas.ROUTES,
     **server_info.ROUTES,
+    **trace.ROUTES,
 }
 """The route for each method and path below /minio/admin/v3/."""
 
@@ -26,7 +27,7 @@ _EQUIVALENTS = {
     "storageinfo|datausageinfo|accountinfo|top/": "Use: objstore status, or objstore bucket list",
     "healthinfo|obdinfo|inspect|profil|speedtest": "Use: objstore doctor",
     "metrics|bandwidth": "Prometheus can read /metrics. See: objstore metrics",
-    "log$|trace": "Read the logs in the cluster's directory. See doc/operations/probes-and-logs.md",
+    "log$": "Read the logs in the cluster's directory. See doc/operations/probes-and-logs.md",
     "pools/|rebalance/": "Use: objstore drive, or objstore node",
     "tier": "Use: objstore policy add, and objstore bucket move",
     "kms/": "The root secrets are in a file or in a key manager. See doc/operations/encryption.md",

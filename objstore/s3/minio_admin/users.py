@@ -14,7 +14,7 @@ from objstore.s3.iam.call import IDENTITY_NAME, check_limit
 from objstore.s3.iam.query import iso_time
 from objstore.s3.minio_admin.call import AdminCall, AdminRoute
 from objstore.s3.minio_admin.entries import check_new, group_named, members_of, policy_names, user_named, users_of
-from objstore.s3.minio_admin.messages import AdminFields, AdminRefused, denied, invalid, json_response
+from objstore.s3.minio_admin.messages import AdminRefused, denied, invalid, json_response
 
 _SECRET = re.compile(r"[^\x00-\x1f\x7f\ud800-\udfff]{8,256}")
 _STATUSES = {"enabled": False, "on": False, "disabled": True, "off": True}
@@ -138,7 +138,7 @@ def _remove_user(call: AdminCall) -> Response:
 
 def _update_members(call: AdminCall) -> Response:
     """Adds users to a group, which may be new, or removes them. A removal without users removes an empty group."""
-    fields = AdminFields(call.body)
+    fields = call.fields(call.body)
     name, members, is_removal = fields.text("group"), fields.texts("members"), fields.get("isRemove", bool, False)
     call.authorize("admin:RemoveUserFromGroup" if is_removal else "admin:AddUserToGroup")
     fields.text("groupStatus")  # As on MinIO, only set-group-status changes the status.

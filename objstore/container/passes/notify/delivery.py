@@ -6,10 +6,11 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 
 from objstore.authz.s3_acl import owner_of
 from objstore.container.passes.notify.recovery import recovered_event
-from objstore.container.passes.notify.senders.interface import EventMessage, EventSender
+from objstore.container.passes.notify.senders.interface import EventMessage, EventSender, SendFailure
 from objstore.container.passes.notify.settings import ContainerNotifierSettings
 from objstore.core.events.record import event_message
 from objstore.core.events.targets import DROP, EventTarget
@@ -17,6 +18,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.runtime.clock import Clock
+from objstore.wire.audit_batch import unpacked_batch
 from objstore.wire.event_queue import QueuedEvent
 
 PAGE = 200
@@ -26,6 +28,7 @@ RETRY_MIN_S, RETRY_MAX_S = 1.0, 10.0
 POSTPONED_MAX_S = 60.0
 """The longest time for which an event that the target has rejected is passed over."""
 _DROPPED_AT_ONCE = 5000
+_DAMAGED = SendFailure("a batch of the audit log cannot be read", is_rejected=True)
 _log = logging.getLogger("objstore.container-notifier")
 
 
@@ -113,7 +116,9 @@ class TargetDelivery:
         for entry in page:
             if entry.name in self._postponed:
                 continue
-            if entry.event is None:
+            if entry.audit_batch:
+                due.append(entry)
+            elif entry.event is None:
                 self._postpone(entry, f"the entry {entry.name} cannot be read by this release")
             elif not entry.is_intent:
                 due.append(entry)
@@ -131,10 +136,11 @@ class TargetDelivery:
             self._sender = self._sender or self.connect()
         except ValueError as error:
             raise _TargetFailed(str(error)) from None
-        events = [entry.event for entry in due if entry.event is not None]
-        failures = self._sender.send(
-            [EventMessage(f"{each.bucket}/{each.key}", event_message(each, owner_of(each.account))) for each in events]
-        )
+        messages = [self._messages(entry) for entry in due]
+        results = iter(self._sender.send([message for some in messages for message in some]))
+        failures = [
+            next(filter(None, list(islice(results, len(some)))), None) if some else _DAMAGED for some in messages
+        ]
         confirmed = [entry for entry, failure in zip(due, failures, strict=True) if failure is None]
         self.counts["delivered"] += len(confirmed)
         self.counts["recovered"] += sum(entry.is_intent for entry in confirmed)
@@ -152,6 +158,15 @@ class TargetDelivery:
             raise _TargetFailed(self.error)
         if not self._postponed:
             self._note("")
+
+    def _messages(self, entry: QueuedEvent) -> list[EventMessage]:
+        """Returns the messages of an entry. A webhook gets a batch of the audit log whole, and a broker each line."""
+        if (event := entry.event) is not None:
+            return [EventMessage(f"{event.bucket}/{event.key}", event_message(event, owner_of(event.account)))]
+        lines = unpacked_batch(entry.audit_batch) or b""
+        if lines and self.target.kind == "webhook":
+            return [EventMessage("audit", lines, "application/x-ndjson")]
+        return [EventMessage("audit", line) for line in lines.splitlines()]
 
     def _postpone(self, entry: QueuedEvent, reason: str) -> None:
         """Passes over an entry for as long as it has waited already, so that it does not hold up the others."""

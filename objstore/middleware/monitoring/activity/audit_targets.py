@@ -25,7 +25,7 @@ from objstore.wire.audit_batch import audit_rows, packed_batches
 
 INTERVAL_S = 1.0
 BACKLOG_MAX = 100_000
-"""The most batches in a queue. They also leave half of its limit to bucket events, for which a full queue fails writes."""
+"""The most batches in a queue. Half of its limit is also left to bucket events, whose writes fail if it is full."""
 CLOSING_S = 10.0
 """The time for which a target that was taken out of the settings is still served, so that it learns of that change."""
 _PAGE_BYTES = 1 << 20

@@ -13,7 +13,7 @@ from objstore.core.activity.actions import BUCKET, OBJECT, SERVICE, s3_action, s
 from objstore.core.activity.record import S3, SWIFT, AccessLogFacts, RequestItem, RequestRecord
 from objstore.core.activity.redaction import redacted_target
 from objstore.http.server.gateways import TLS_VERSION
-from objstore.http.status import CLIENT_CLOSED_REQUEST, status_line
+from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, ExchangeRecord
 from objstore.http.wsgi.request_notes import NotedItem, Reason, RequestNotes
@@ -83,12 +83,12 @@ def record_of(
         notes.access_key,
         client or "",
         status,
-        notes.error or _error(status),
+        notes.error or error_name(status),
         received,
         sent,
         ended_s - began_s,
         (first_s or ended_s) - began_s,
-        _rule(notes.decisions, path, status) or _SIGNED_BY.get(groups, ""),
+        notes.rule or _rule(notes.decisions, path, status) or _SIGNED_BY.get(groups, ""),
         method[:_AGENT_MAX],
         _text(target[:_PATH_MAX]),
         _text(agent[:_AGENT_MAX]) if agent else "",
@@ -165,14 +165,9 @@ def _user(groups: str) -> str:
     return next((group for group in groups.split(",") if ":" in group), "")
 
 
-@lru_cache(maxsize=128)
-def _error(status: int) -> str:
-    return status_line(status)[4:].replace(" ", "") if status >= 400 else ""
-
-
 def _item(item: NotedItem, decisions: _Decisions) -> RequestItem:
     account, bucket, key = _names(item.path)
-    error, rule = item.error or _error(item.status), _rule(decisions, item.path, item.status)
+    error, rule = item.error or error_name(item.status), _rule(decisions, item.path, item.status)
     return RequestItem(
         item.action, account, bucket[:_NAME_MAX], key[:_NAME_MAX], item.version_id[:_NAME_MAX], item.status, error, rule
     )

@@ -13,6 +13,7 @@ class EventMessage(NamedTuple):
 
     key: str
     body: bytes
+    content_type: str = "application/json"
 
 
 class SendFailure(NamedTuple):

@@ -20,7 +20,7 @@ class WebhookSender:
     def __init__(self, address: TargetAddress, timeout_s: float) -> None:
         self._address = address
         self._timeout_s = timeout_s
-        self._headers = [("Content-Type", "application/json"), ("User-Agent", "objstore")]
+        self._headers = [("User-Agent", "objstore")]
         if address.secret:
             self._headers.append(("Authorization", ("" if " " in address.secret else "Bearer ") + address.secret))
         with authorities_file(address.authorities) as path:
@@ -35,7 +35,7 @@ class WebhookSender:
 
         def send_in_order(indexes: list[int]) -> None:
             for index in indexes:
-                failure = results[index] = outages[0] if outages else self._post(messages[index].body)
+                failure = results[index] = outages[0] if outages else self._post(messages[index])
                 if failure is not None and not failure.is_rejected:
                     outages.append(failure)
 
@@ -45,10 +45,10 @@ class WebhookSender:
     def close(self) -> None:
         self._client.close()
 
-    def _post(self, body: bytes) -> SendFailure | None:
-        address = self._address
+    def _post(self, message: EventMessage) -> SendFailure | None:
+        address, headers = self._address, [("Content-Type", message.content_type), *self._headers]
         try:
-            status = self._client.status_of("POST", address.url, self._headers, body, deadline_s=self._timeout_s)
+            status = self._client.status_of("POST", address.url, headers, message.body, deadline_s=self._timeout_s)
         except ServiceError as error:
             return SendFailure(str(error).replace(parse_url(address.url).loggable, address.shown))
         return (

@@ -1,0 +1,49 @@
+"""The records of the requests to the console's own API. The proxy records the requests that the console forwards."""
+
+from __future__ import annotations
+
+import time
+import uuid
+
+from objstore.core.activity.record import CONSOLE, RequestRecord
+from objstore.core.activity.redaction import redacted_target
+from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
+from objstore.http.wsgi.environ import RAW_TARGET, Environ, ExchangeOutcome, on_finish
+from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
+from objstore.middleware.monitoring.activity.recorder import NodeRecorder
+
+_TEXT_MAX = 2048
+
+
+def record_when_finished(recorder: NodeRecorder, environ: Environ, action: str) -> None:
+    """Gives a request its notes, and records it after its response, unless a handler has cleared their action."""
+    notes = environ[REQUEST_NOTES] = RequestNotes()
+    notes.action = action
+    begun = RequestRecord(
+        time.time(),
+        uuid.uuid4().hex,
+        CONSOLE,
+        action,
+        client=environ.get("REMOTE_ADDR", ""),
+        method=environ["REQUEST_METHOD"],
+        path=redacted_target(environ.get(RAW_TARGET, ""))[:_TEXT_MAX],
+        user_agent=environ.get("HTTP_USER_AGENT", "")[:256],
+    )
+
+    def finished(outcome: ExchangeOutcome) -> None:
+        status = outcome.status if outcome.is_complete else int(CLIENT_CLOSED_REQUEST)
+        record = begun._replace(
+            user=notes.user,
+            status=status,
+            error=error_name(status),
+            received_bytes=outcome.bytes_received,
+            sent_bytes=outcome.bytes_sent,
+            duration_s=outcome.elapsed_s,
+            first_byte_s=outcome.first_byte_s,
+            rule=notes.rule,
+            detail=notes.detail[:_TEXT_MAX],
+        )
+        if notes.action or record.error:
+            recorder.add([record])
+
+    on_finish(environ, finished)
