@@ -59,7 +59,7 @@ S3_ROWS = [
     *_settings("BucketInventoryConfiguration", "inventory", "GetInventoryConfiguration"),
     *_settings("BucketLifecycle", "lifecycle", "GetLifecycleConfiguration", *["PutLifecycleConfiguration"] * 2),
     *_settings("BucketLocation", "location", "GetBucketLocation"),
-    *_settings("BucketLogging", "logging", "GetBucketLogging"),
+    *_settings("BucketLogging", "logging", "GetBucketLogging", "PutBucketLogging", body="<BucketLoggingStatus/>"),
     *_settings("BucketMetricsConfiguration", "metrics", "GetMetricsConfiguration"),
     *_settings("BucketNotificationConfiguration", "notification", "GetBucketNotification", "PutBucketNotification"),
     *_settings("BucketNotificationConfiguration", "notification-targets", "GetBucketNotification"),

@@ -109,6 +109,7 @@ class Webhook(ThreadingHTTPServer):
     status: The status of its responses. Only with 200 does it keep the message.
     is_open: While this event is cleared, requests hang.
     requests: The path and the headers of every request.
+    audit_records: The lines of the audit log that it has kept, unparsed.
     """
 
     request_queue_size = 64
@@ -119,6 +120,7 @@ class Webhook(ThreadingHTTPServer):
             self.socket = context.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if context else 'http'}://127.0.0.1:{self.server_address[1]}"
         self.status, self.messages, self.requests = 200, [], []
+        self.audit_records = []
         self.is_open = threading.Event()
         self.is_open.set()
 
@@ -141,12 +143,14 @@ class Webhook(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     def do_POST(self):
-        message = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        body = self.rfile.read(int(self.headers["content-length"]))
         self.server.requests.append((self.path, self.headers))
         self.server.is_open.wait()
         status = self.server.status
-        if status == 200:
-            self.server.messages.append(message)
+        if status == 200 and self.headers["content-type"] == "application/x-ndjson":
+            self.server.audit_records += body.splitlines()
+        elif status == 200:
+            self.server.messages.append(json.loads(body))
         self.send_response(status)
         self.send_header("Location", f"{self.server.url}/moved")
         self.send_header("Content-Length", "0")

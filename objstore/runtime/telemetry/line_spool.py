@@ -77,9 +77,10 @@ class LineSpool:
         """Returns the lines at a cursor, which are none only at the end. `most_bytes` must exceed the longest line."""
         # The segments are listed first, because a segment is complete if a later one exists before it is read.
         segments, missed_count = self._segments() or [0], 0
-        if cursor.segment not in segments:  # It was deleted, or the whole directory was.
-            missed_count = max(0, segments[0] - cursor.number)
-            cursor = SpoolCursor(segments[0], 0, segments[0])
+        if cursor.segment not in segments or cursor.offset > self._size(cursor.segment):
+            # The segment was deleted, or the whole directory was, or a power failure has shortened the segment.
+            first = cursor.segment if cursor.segment in segments else segments[0]
+            missed_count, cursor = max(0, first - cursor.number), SpoolCursor(first, 0, first)
         for following in segments[segments.index(cursor.segment) + 1 :]:
             if data := self._lines(cursor.segment, cursor.offset, most_bytes):
                 break
@@ -106,6 +107,12 @@ class LineSpool:
         except FileNotFoundError:
             return b""
         return data[: data.rfind(b"\n") + 1]
+
+    def _size(self, segment: int) -> int:
+        try:
+            return self._path(segment).stat().st_size
+        except FileNotFoundError:
+            return 0
 
     def _segments(self) -> list[int]:
         try:

@@ -1,0 +1,103 @@
+"""Measures what the audit log adds to the CPU time of a small S3 request.
+
+    python -m benchmarks.audit_log [--seconds N] [--method PUT] [--set NAME=VALUE] [--before COMMAND]
+
+One cluster runs for each variant, with one node and one replica, which makes a request as cheap as it can be. The
+clusters take turns at a batch of requests of 4 KiB, so that other load affects all equally. A turn is charged the CPU
+time of all processes of its cluster until the next one, which includes writing and delivering the records. The output
+is the median time of a request, and the median ratio to the first variant with a 95 % confidence interval.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import TextIO
+
+from benchmarks.cpu import cpu_s
+from benchmarks.load import run
+from benchmarks.s3 import BODY, Site
+from tests.support.cluster import TODAY, Cluster, until
+from tests.support.events import Webhook
+
+REQUESTS = 400
+VARIANTS: Mapping[str, Sequence[str]] = {
+    "everything off": (),
+    "audit file": ("audit_file=audit.log",),
+    "audit webhook": ("audit_target=hook",),
+}
+
+
+def main(argv: Sequence[str], *, stdout: TextIO) -> int:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.audit_log", description=(__doc__ or "").split("\n")[0])
+    parser.add_argument("--seconds", type=float, default=90, help="the duration of the measurement")
+    parser.add_argument("--method", choices=("GET", "PUT"), default="GET")
+    parser.add_argument(
+        "--set", action="append", default=[], help="a further setting of the variants with an audit log"
+    )
+    parser.add_argument("--before", metavar="COMMAND", help="the objstore command of another commit, as a variant")
+    options = parser.parse_args(argv)
+    with ExitStack() as stack:
+        folder, hook = Path(stack.enter_context(tempfile.TemporaryDirectory())), stack.enter_context(Webhook())
+        variants = {**VARIANTS, **({"other commit": ()} if options.before else {})}
+        sites = {}
+        for number, (name, settings) in enumerate(variants.items()):
+            program = shlex.split(options.before) if name == "other commit" else TODAY
+            cluster = Cluster(folder / str(number), nodes=1, replicas=1, program=program, reads_drives=True)
+            if settings:
+                _command(cluster.init(), "config", "set", *settings, *options.set)
+            sites[name] = Site(stack.enter_context(cluster), 1.0)
+        _command(sites["audit webhook"].cluster, "events", "add", "hook", hook.url)
+        for site in sites.values():
+            run(site.s3("PUT", _names(), BODY))
+        until(lambda: hook.audit_records, "the webhook receives records")
+        costs = _measured(sites, options.method, options.seconds)
+        count = REQUESTS * len(costs["audit webhook"])
+        until(lambda: len(hook.audit_records) >= count, "the webhook has received all records")
+    first = next(iter(costs.values()))
+    print(f"{options.method} of 4 KiB, {len(first)} turns of {REQUESTS} requests", file=stdout)
+    for name, own in costs.items():
+        # The interval is rank-based, so turns that another process has disturbed do not move the median.
+        ranked, half = sorted(100 * (one / other - 1) for one, other in zip(own, first, strict=True)), len(own) / 2
+        margin = min(0.98 * len(own) ** 0.5, half - 1)
+        median, least, most = (ranked[int(rank)] for rank in (half, half - margin, half + margin))
+        change = "" if own is first else f"  {median:+5.1f} %  ({least:+.1f} to {most:+.1f})"
+        print(f"{name:15} {statistics.median(own):6.0f} us{change}", file=stdout)
+    return 0
+
+
+def _command(cluster: Cluster, command: str, action: str, *words: str) -> None:
+    code, _, error = cluster.objstore(command, action, cluster.directory.root, *words)
+    assert code == 0, error
+
+
+def _names() -> list[str]:
+    return [f"/small/{number:04d}" for number in range(REQUESTS)]
+
+
+def _measured(sites: Mapping[str, Site], method: str, seconds: float) -> dict[str, list[float]]:
+    """Returns the microseconds of CPU time for a request, in each turn of each variant."""
+    pids = {name: site.cluster.pids() for name, site in sites.items()}
+    loads = {name: site.s3(method, _names(), BODY if method == "PUT" else b"") for name, site in sites.items()}
+    readings: dict[str, list[float]] = {name: [] for name in sites}
+    until_s = time.monotonic() + seconds
+    while time.monotonic() < until_s:
+        for name, load in loads.items():
+            readings[name].append(sum(map(cpu_s, pids[name])))
+            run(load)
+    # The first turn is a warm-up.
+    return {
+        name: [(after - before) / REQUESTS * 1e6 for before, after in zip(own[1:], own[2:], strict=False)]
+        for name, own in readings.items()
+    }
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:], stdout=sys.stdout))
