@@ -90,8 +90,10 @@ def recorded(run: Callable[[], int], swift_dir: Path | None, action: str, detail
 
 def _words(values: Mapping[str, object]) -> Iterator[str]:
     for name, value in values.items():
-        if name == "words" and isinstance(value, list):  # Only the names of settings are shown.
-            yield from (f"{word.partition('=')[0]}={REDACTED}" for word in value if "=" in word)
+        if name == "words" and isinstance(value, list):
+            # Only the names of settings are shown. In the form NAME VALUE, the value may contain "=" too.
+            words = value if value and "=" in value[0] else value[:1]
+            yield from (word.partition("=")[0] for word in words if "=" in word or word is value[0])
         elif isinstance(value, bool):
             yield name if value else f"no-{name}"
         elif name not in _OMITTED_ARGUMENTS and value not in (None, []):

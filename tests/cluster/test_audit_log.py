@@ -132,7 +132,7 @@ def test_cve_2017_8761_no_secret_is_in_the_audit_log(cluster):
     )
     temporary = Client(cluster.address, Result(session.status, session.body).signer)
     customer = {"x-amz-server-side-encryption-customer-key": base64.b64encode(b"c" * 32).decode()}
-    secrets += [temporary.signer.secret, temporary.signer.token[:40], customer.copy().popitem()[1][:40]]
+    secrets += [temporary.signer.secret, temporary.signer.token[:40], *(value[:40] for value in customer.values())]
     url = temporary.url("PUT", "/box/presigned")
     assert temporary.send("PUT", url, b"x", {"referer": f"http://example.com{url}"}).status == 200
     secrets.append(url.partition("X-Amz-Signature=")[2][:16])
@@ -147,6 +147,7 @@ def test_cve_2017_8761_no_secret_is_in_the_audit_log(cluster):
     secrets += ["the-url-key", link.partition("temp_url_sig=")[2][:16], "a-password"]
     cluster.objstore("user", "add", root, "no-account", "--key", "a-password")
     cluster.objstore("config", "set", root, "ldapauth.no_such_password=a-password")
+    cluster.objstore("config", "set", root, "ldapauth.no_such_password", "a-password==")
     cluster.objstore("events", "add", root, "hook", "nothing://127.0.0.1/a-password")
     logged(cluster, api="sts", action="GetSessionToken", user="ann:user")
     logged(cluster, key="presigned", action="PutObject", user="ann:user", access_key=temporary.signer.access)
