@@ -101,7 +101,8 @@ class NodeRecords:
         fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o640)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)
-            if 0 < limit <= append_whole(fd, lines):
+            size = append_whole(fd, lines)
+            if 0 < limit <= size:
                 with suppress(OSError):  # The lines are stored, and the next call tries again.
                     # Another process may have rotated the file since it was opened. A link, such as /dev/stdout, stays.
                     current = path.lstat()

@@ -42,8 +42,8 @@ _RESOURCES = {
 }
 """The subresources whose name in an operation is not their own in upper case."""
 _SIGNATURES = {"AWS4-HMAC-SHA256": "SigV4", "AWS": "SigV2"}
-_PUNCTUATION = "!#$%&'()*+,/:;<=>?@[]^`{|}"
-"""The characters that a field can have besides letters, digits and `_.-~`. Quotes and backslashes are encoded."""
+_PUNCTUATION = "!#$%&'()*+,/:;<=>?@^`{|}"
+"""The characters that a field can have besides letters, digits and `_.-~`. Quotes, brackets and backslashes are encoded."""
 _MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split()
 
 
@@ -142,5 +142,5 @@ def _word(text: str) -> str:
 
 
 def _quoted(text: str) -> str:
-    inner = quote(text, safe=f"{_PUNCTUATION} ", errors="replace") or "-"
+    inner = quote(text, safe=f"{_PUNCTUATION}[] ", errors="replace") or "-"
     return f'"{inner}"'
