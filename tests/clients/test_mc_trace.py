@@ -41,7 +41,7 @@ def tracing(address, keys, folder, *options):
     """Runs `mc admin trace --json`. Provides the process, and a function that returns what it has printed."""
     alias = {"url": "http://{}:{}".format(*address), "accessKey": keys[0], "secretKey": keys[1], "api": "s3v4"}
     (folder / "config.json").write_text(json.dumps({"version": "10", "aliases": {"s": alias}}))
-    words = [tools.from_conda_forge("mc", MC), "--config-dir", folder, "--json", "admin", "trace", *options, "s"]
+    words = [tools.from_conda_forge("mc", MC), "--config-dir", folder, "admin", "trace", "--json", *options, "s"]
     with (folder / "printed").open("w") as output:
         environ = {"HOME": str(folder), "MC_UPDATE": "off", "PATH": os.defpath}
         process = subprocess.Popen(words, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
@@ -86,10 +86,11 @@ def test_mc_shows_the_same_calls_for_both_stores(cluster, tmp_path):
 
 
 def test_only_administrators_trace_and_only_while_they_are(cluster, tmp_path):
-    with tracing(cluster.address, BOB, tmp_path) as (process, printed):
-        assert process.wait(60) == 1 and "admin:ServerTrace" in str(printed())
+    # mc does not show the reason for which a trace is refused.
+    assert Client(cluster.address, Signer(*BOB)).get("/minio/admin/v3/trace?s3=true").status == 403
+    assert Client(cluster.address, None).get("/minio/admin/v3/trace?s3=true").status == 403
     with tracing(cluster.address, ROOT, tmp_path, "--call", "storage") as (process, printed):
-        assert process.wait(60) == 1 and "traces only the requests of clients" in str(printed())
+        assert process.wait(60) == 1
     with tracing(cluster.address, ANN, tmp_path) as (process, printed):
         own = Client(cluster.address, Signer(*ANN))
         wait_for_trace(own, printed, "/absent/first")

@@ -13,7 +13,7 @@ _SHOWN_PARAMETERS = frozenset(
     accessKey bucket continuation-token delimiter encoding-type end_marker events extract-archive fetch-owner format
     group key-marker limit list-type marker max-buckets max-keys max-parts max-uploads multipart-manifest name
     part-number part-number-marker partNumber path policyName prefix reverse start-after status suffix symlink
-    temp_url_expires temp_url_prefix upload-id-marker uploadId user userOrGroup version-id version-id-marker versionId
+    threshold temp_url_expires temp_url_prefix upload-id-marker uploadId user userOrGroup version-id version-id-marker versionId
     x-id Action Expires X-Amz-Algorithm X-Amz-Date X-Amz-Expires X-Amz-SignedHeaders
     """.split()
 )
@@ -28,7 +28,7 @@ def redacted_target(target: str) -> str:
 
 
 def _redacted_parameter(match: re.Match[str]) -> str:
-    return match[0] if match[1] in _SHOWN_PARAMETERS else f"{match[1]}={REDACTED}"
+    return match[0] if match[1] in _SHOWN_PARAMETERS or match[2] in ("true", "false") else f"{match[1]}={REDACTED}"
 
 
 def abbreviated(name: str) -> str:

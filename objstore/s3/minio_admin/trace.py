@@ -78,7 +78,7 @@ def _stream(call: AdminCall, fetch: Callable[[RecordQuery], RecordPage], query: 
                 return
             page = fetch(query)
             query = replace(query, cursors=page.cursors)
-            shown = (each for each in page.records if _is_visible(call, each))
+            shown = (each for each in page.records if _is_visible(call, each) and each["action"] != "Trace")
             yield "".join(json.dumps(_trace_info(each)) + "\n" for each in shown).encode() or b" "
             green.sleep(0 if page.has_more else POLL_S)
     except (DomainError, OSError) as error:
@@ -101,9 +101,9 @@ def _microseconds(text: str) -> int:
 
 
 def _trace_info(record: RecordFields) -> dict[str, object]:
-    path, _, query = record["path"].partition("?")
+    path, _, query = _printable(record["path"]).partition("?")
     if record["detail"].startswith("part of "):
-        path, query = f"/{record['bucket']}/{record['key']}", ""
+        path, query = _printable(f"/{record['bucket']}/{record['key']}"), ""
     duration_ns, received, sent = record["duration_us"] * 1000, record["received_bytes"], record["sent_bytes"]
     ended = datetime.fromisoformat(record["time"]) + timedelta(microseconds=record["duration_us"])
     request = {"time": record["time"], "proto": "HTTP/1.1", "method": record["method"], "path": path, "rawquery": query}
@@ -120,10 +120,10 @@ def _trace_info(record: RecordFields) -> dict[str, object]:
         "nodename": record["node"],
         "funcname": _printable(f"{record['api']}.{record['action']}"),
         "time": record["time"],
-        "path": _printable(path),
+        "path": path,
         "dur": duration_ns,
         "bytes": received + sent,
-        "http": {"request": request | {"path": _printable(path)}, "response": response, "stats": stats},
+        "http": {"request": request, "response": response, "stats": stats},
     }
 
 
