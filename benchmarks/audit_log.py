@@ -27,7 +27,7 @@ from benchmarks.s3 import BODY, Site
 from tests.support.cluster import TODAY, Cluster, until
 from tests.support.events import Webhook
 
-REQUESTS = 400
+REQUESTS, KEYS = 2000, 100
 VARIANTS: Mapping[str, Sequence[str]] = {
     "everything off": (),
     "audit file": ("audit_file=audit.log",),
@@ -37,7 +37,7 @@ VARIANTS: Mapping[str, Sequence[str]] = {
 
 def main(argv: Sequence[str], *, stdout: TextIO) -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.audit_log", description=(__doc__ or "").split("\n")[0])
-    parser.add_argument("--seconds", type=float, default=90, help="the duration of the measurement")
+    parser.add_argument("--seconds", type=float, default=120, help="the duration of the measurement")
     parser.add_argument("--method", choices=("GET", "PUT"), default="GET")
     parser.add_argument(
         "--set", action="append", default=[], help="a further setting of the variants with an audit log"
@@ -56,7 +56,7 @@ def main(argv: Sequence[str], *, stdout: TextIO) -> int:
             sites[name] = Site(stack.enter_context(cluster), 1.0)
         _command(sites["audit webhook"].cluster, "events", "add", "hook", hook.url)
         for site in sites.values():
-            run(site.s3("PUT", _names(), BODY))
+            run(site.s3("PUT", _names()[:KEYS], BODY))
         until(lambda: hook.audit_records, "the webhook receives records")
         costs = _measured(sites, options.method, options.seconds)
         count = REQUESTS * len(costs["audit webhook"])
@@ -79,7 +79,7 @@ def _command(cluster: Cluster, command: str, action: str, *words: str) -> None:
 
 
 def _names() -> list[str]:
-    return [f"/small/{number:04d}" for number in range(REQUESTS)]
+    return [f"/small/{number % KEYS:04d}" for number in range(REQUESTS)]
 
 
 def _measured(sites: Mapping[str, Site], method: str, seconds: float) -> dict[str, list[float]]:
@@ -88,7 +88,7 @@ def _measured(sites: Mapping[str, Site], method: str, seconds: float) -> dict[st
     loads = {name: site.s3(method, _names(), BODY if method == "PUT" else b"") for name, site in sites.items()}
     readings: dict[str, list[float]] = {name: [] for name in sites}
     until_s = time.monotonic() + seconds
-    while time.monotonic() < until_s:
+    while time.monotonic() < until_s or min(map(len, readings.values())) < 4:
         for name, load in loads.items():
             readings[name].append(sum(map(cpu_s, pids[name])))
             run(load)

@@ -81,7 +81,7 @@ class TargetDelivery:
             self._sender = None
 
     def _process_page(self) -> bool:
-        """Returns whether the page had an entry that was due. Raises EventQueueError or _TargetFailed."""
+        """Returns whether the page had an event that was due. Raises EventQueueError or _TargetFailed."""
         environ = self._environ = self._environ or self.client.services()
         queues: EventService = environ[EVENTS]
 
@@ -105,7 +105,7 @@ class TargetDelivery:
         remove(void)
         if due:
             self._send(due, remove)
-        return bool(due)
+        return any(not entry.audit_batch for entry in due)  # The audit log arrives in batches already.
 
     def _due(self, page: Sequence[QueuedEvent]) -> tuple[list[QueuedEvent], list[QueuedEvent]]:
         """Returns the entries to send, and the intents of changes that are not in effect."""

@@ -10,11 +10,13 @@ from __future__ import annotations
 import fcntl
 import logging
 import os
+from collections import Counter
 from pathlib import Path
 
 from objstore.cluster.activity.node_records import NodeRecords
 from objstore.core.activity.json_lines import json_lines
 from objstore.core.activity.record import loss_record
+from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.events import EVENTS, EventQueueError, EventService
 from objstore.http.wsgi.internal_client import InternalClient
 from objstore.middleware.monitoring.activity import losses
@@ -23,12 +25,13 @@ from objstore.runtime.clock import Clock
 from objstore.runtime.telemetry.line_spool import SpoolCursor, SpoolPage
 from objstore.wire.audit_batch import audit_rows, packed_batches
 
-INTERVAL_S = 1.0
+INTERVAL_S = 2.0
 BACKLOG_MAX = 100_000
 """The most batches in a queue. Half of its limit is also left to bucket events, whose writes fail if it is full."""
 CLOSING_S = 10.0
 """The time for which a target that was taken out of the settings is still served, so that it learns of that change."""
 _PAGE_BYTES = 1 << 20
+_CHECK_INTERVAL_S = 10.0
 _WARNING_INTERVAL_S = 60.0
 _log = logging.getLogger("objstore.activity")
 
@@ -43,6 +46,8 @@ class AuditShipper:
         self._node = records.node_name()
         self._thread = green.ThreadPool(1)
         self._warned_until_s: dict[str, float] = {}
+        self._space: Counter[str] = Counter()
+        self._checked_s: dict[str, float] = {}
 
     def run(self, stop: green.Future) -> None:
         """Queues lines until `stop` is set, or until there is no target."""
@@ -85,16 +90,26 @@ class AuditShipper:
             return False
         environ = self._client.services()
         queues: EventService = environ[EVENTS]
-        known = queues.registry(environ).live.get(target)
-        if known is None:
-            raise EventQueueError(f"There is no event target {target}. Add it with: objstore events add")
-        if queues.entries(environ, target, "", 1)[1] >= max(1, min(BACKLOG_MAX, known.backlog_limit // 2)):
-            raise EventQueueError(f"The backlog of the event target {target} is full.")
+        self._check_space(queues, environ, target)
         notice = json_lines([loss_record(self._clock.now().seconds, lost_count)], self._node) if lost_count else b""
         batches = self._thread.run(packed_batches, notice + page.data)
         queues.store(environ, audit_rows(target, batches, self._clock.now(), os.urandom(6).hex()))
+        self._space[target] -= len(batches)
         self._thread.run(_save, lock, page.cursor, 0)
         return not is_last
+
+    def _check_space(self, queues: EventService, environ: Environ, target: str) -> None:
+        """Raises EventQueueError unless the target exists and its queue has space. That is believed for a while."""
+        if self._space[target] > 0 and self._clock.monotonic() < self._checked_s[target] + _CHECK_INTERVAL_S:
+            return
+        self._space[target], known = 0, queues.registry(environ).live.get(target)
+        if known is None:
+            raise EventQueueError(f"There is no event target {target}. Add it with: objstore events add")
+        limit = max(1, min(BACKLOG_MAX, known.backlog_limit // 2))
+        self._space[target] = limit - queues.entries(environ, target, "", 1)[1]
+        self._checked_s[target] = self._clock.monotonic()
+        if self._space[target] <= 0:
+            raise EventQueueError(f"The backlog of the event target {target} is full.")
 
     def _next_page(self, lock: int) -> tuple[SpoolPage, int, bool]:
         """Returns the next lines, the number of unreported losses, and whether the spool ends soon after the lines.
