@@ -11,7 +11,7 @@ import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from objstore.admin import journal
@@ -30,7 +30,7 @@ _SHOWN_ARGUMENTS = frozenset(
     node path policy read replicas status user weight when_full write zone
     """.split()
 )
-_OMITTED_ARGUMENTS = frozenset({"action", "directory", "conf"})
+_OMITTED_ARGUMENTS = frozenset({"action", "directory", "conf", "given", "in_environment"})
 _DETAIL_MAX = 4096
 _RULE = "has access to the node's files"
 
@@ -88,6 +88,22 @@ def recorded(run: Callable[[], int], swift_dir: Path | None, action: str, detail
             _store(record, swift_dir, before, terminal)
 
 
+@contextmanager
+def as_owner_of(swift_dir: Path) -> Iterator[None]:
+    """Makes root act as the owner of swift.conf, so that the servers can append to the files that a command creates."""
+    owner, group = (swift_dir / FILE_NAME).stat(), os.getegid()
+    if os.geteuid() != 0 or owner.st_uid == 0:
+        yield
+        return
+    os.setegid(owner.st_gid)
+    os.seteuid(owner.st_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(group)
+
+
 def _words(values: Mapping[str, object]) -> Iterator[str]:
     for name, value in values.items():
         if name == "words" and isinstance(value, list):
@@ -98,7 +114,7 @@ def _words(values: Mapping[str, object]) -> Iterator[str]:
             yield name if value else f"no-{name}"
         elif name not in _OMITTED_ARGUMENTS and value not in (None, []):
             text = ",".join(map(str, value)) if isinstance(value, list | tuple) else value
-            yield f"{name}={text if name in _SHOWN_ARGUMENTS else REDACTED}"
+            yield f"{name}={text if name in _SHOWN_ARGUMENTS or isinstance(value, int | float) else REDACTED}"
 
 
 def _has_swift_conf(directory: Path) -> bool:
@@ -124,6 +140,7 @@ def _store(record: RequestRecord, swift_dir: Path, before: RecordingSettings, te
     lines = json_lines([record], records.node_name())
     for write in (records.append_to_spool, *(each.append_to_audit_file for each in by_file.values())):
         try:
-            write(lines)
+            with as_owner_of(swift_dir):
+                write(lines)
         except OSError as error:
             terminal.report_problem(f"this command could not be added to the audit log: {error}")

@@ -25,14 +25,12 @@ from objstore.admin.remote.errors import refusal_to_json
 from objstore.admin.reports.moves import MoveRateEstimator
 from objstore.admin.users.user_file import UserError
 from objstore.authz.reasons import ALL_ACCOUNTS, NO_RULE, describe_reason
-from objstore.cluster.activity.node_records import NodeRecords
 from objstore.cluster.activity.pages import RecordQuery
 from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.servers import PROXY_NODE, scan_server
 from objstore.cluster.rebalance.device_changes import ChangeRefused
 from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
-from objstore.config.cluster import load_cluster
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
 from objstore.console.api import cluster, drives, nodes, records, users
@@ -45,7 +43,7 @@ from objstore.console.keystone_login import KeystoneLogin
 from objstore.console.openid.login import OpenIdLogin
 from objstore.console.openid.setup import configured_login
 from objstore.console.page_files import PageFiles
-from objstore.console.recording import record_when_finished
+from objstore.console.recording import record_when_finished, recorder_beside
 from objstore.console.settings import ConsoleSettings
 from objstore.core.activity.redaction import abbreviated
 from objstore.core.errors import DomainError
@@ -60,7 +58,6 @@ from objstore.http.wsgi.response import JSON
 from objstore.middleware.monitoring.activity.recorder import NodeRecorder
 from objstore.middleware.signed.tempurl_signature import signed_query
 from objstore.runtime.green import ThreadPool, monotonic
-from objstore.runtime.process import shutdown
 
 _BODY_MAX = 16_384
 _PATH_MAX = 4096
@@ -299,9 +296,7 @@ def app_factory(global_conf: Mapping[str, str], **local_conf: str) -> ConsoleApp
     forwarder = None if settings.storage_endpoint else ProxyForwarder.to_proxy(proxy)
     callers, keystone = ConsoleAuthenticator(proxy.ini), KeystoneLogin.of_proxy(proxy.ini)
     openid = configured_login(settings, proxy)
-    recording, recon_cache = load_cluster(proxy.swift_dir).recording, proxy.settings.recon_cache_path
-    recorder = NodeRecorder(NodeRecords.beside(proxy.swift_dir, recording, recon_cache))
-    shutdown.register(recorder.flush)
+    recorder = recorder_beside(proxy)
     return ConsoleApp(PageFiles.of_package(), endpoint, callers, keystone, directory, forwarder, openid, recorder)
 
 

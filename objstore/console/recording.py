@@ -5,14 +5,28 @@ from __future__ import annotations
 import time
 import uuid
 
+from objstore.cluster.activity.node_records import NodeRecords
+from objstore.cluster.local.servers import ServerFile
+from objstore.config.cluster import FILE_NAME, load_cluster
 from objstore.core.activity.record import CONSOLE, RequestRecord
 from objstore.core.activity.redaction import redacted_target
 from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, ExchangeOutcome, on_finish
 from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes
 from objstore.middleware.monitoring.activity.recorder import NodeRecorder
+from objstore.runtime.process import shutdown
 
 _TEXT_MAX = 2048
+
+
+def recorder_beside(proxy: ServerFile) -> NodeRecorder | None:
+    """Returns a recorder for the proxy's node, or None if that has no swift.conf. Raises ConfigError."""
+    if not (proxy.swift_dir / FILE_NAME).exists():
+        return None
+    settings = load_cluster(proxy.swift_dir).recording
+    recorder = NodeRecorder(NodeRecords.beside(proxy.swift_dir, settings, proxy.settings.recon_cache_path))
+    shutdown.register(recorder.flush)
+    return recorder
 
 
 def record_when_finished(recorder: NodeRecorder, environ: Environ, action: str) -> None:

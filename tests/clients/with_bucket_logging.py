@@ -50,6 +50,10 @@ def write(client, endpoint):
     for bucket in ("data", "logs", "loop", "quiet"):
         client.create_bucket(Bucket=bucket)
     client.put_bucket_versioning(Bucket="logs", VersioningConfiguration={"Status": "Enabled"})
+    # AWS needs this grant, so scripts that were written for it set it.
+    grant = {"Effect": "Allow", "Principal": {"Service": "logging.s3.amazonaws.com"}, "Action": "s3:PutObject"}
+    grant |= {"Resource": "arn:aws:s3:::logs/*", "Condition": {"ArnLike": {"aws:SourceArn": "arn:aws:s3:::data"}}}
+    client.put_bucket_policy(Bucket="logs", Policy=json.dumps({"Version": "2012-10-17", "Statement": [grant]}))
     limited, invalid = limited_client(endpoint), "InvalidTargetBucketForLogging"
     for target in ("absent", "foreign", "logs/x"):
         assert code_of(log_into, client, "data", PLAIN | {"TargetBucket": target}) == invalid, target

@@ -3,11 +3,14 @@
 import base64
 import hashlib
 import json
+import os
 import subprocess
+import tempfile
 import time
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -157,6 +160,25 @@ def test_cve_2017_8761_no_secret_is_in_the_audit_log(cluster):
     logged(cluster, key="presigned", api="swift", rule="a temporary URL")
     logged(cluster, action="events add", error="CommandFailed")
     assert [secret for secret in secrets if secret in log_text(cluster)] == []
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_the_files_that_a_command_of_root_creates_belong_to_the_nodes_owner():
+    with tempfile.TemporaryDirectory() as folder:  # The owner could not reach tmp_path.
+        stopped = Cluster(Path(folder), nodes=1, replicas=1)
+        stopped.configure_cluster("objstore", "audit_file", "audit.log")
+        stopped.close()
+        for path in (Path(folder), *Path(folder).rglob("*")):
+            os.chown(path, 65534, 65534)
+        assert objstore("trace", folder, "--last", 1)[::2] == (0, "")
+        created = [stopped.directory.log / "audit.log", *stopped.directory.recent_records.iterdir()]
+        assert [path.stat().st_uid for path in created] == [65534] * 3
+
+
+def test_losses_are_a_metric(cluster):
+    page = cluster.raw_request("GET", "/metrics", headers={"X-Auth-Token": cluster.token("cluster:admin")})[2]
+    assert b'objstore_lost_records_total{destination="audit_file"} 0.0' in page
+    logged(cluster, action="GetMetrics", status=200)
 
 
 def test_recent_records_are_searched_with_a_directory_and_through_the_console(cluster):

@@ -14,6 +14,7 @@ from objstore.admin.remote.client import ConsoleClient
 from objstore.cli.cluster.arguments import add_cluster, existing_directory
 from objstore.cli.cluster.console_login import console_of
 from objstore.cli.objects.remote import printable
+from objstore.cli.recording import as_owner_of
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.activity.cluster_records import POLL_S, cluster_page
 from objstore.cluster.activity.node_records import NodeRecords
@@ -64,6 +65,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
             if console is not None:
                 return _print(partial(_remote_page, console), query, arguments, terminal)
             records = NodeRecords.beside(existing_directory(arguments).etc)
+            with as_owner_of(records.swift_dir):
+                records.watch()
             return _print(partial(cluster_page, records), query, arguments, terminal)
     except BrokenPipeError:
         raise
@@ -103,7 +106,7 @@ def _line(record: RecordFields) -> str:
         f"{record['duration_us'] / 1000:7.1f} ms",
         f"{record['api']}.{record['action']}",
         "/".join(filter(None, (record["bucket"], record["key"]))),
-        record["detail"],
+        record["detail"].removeprefix(record["action"]).strip(),
         f"by {record['user'] or record['access_key'] or 'anonymous'}",
         record["client"] and f"from {record['client']}",
         record["error"],

@@ -43,7 +43,7 @@ _RESOURCES = {
 """The subresources whose name in an operation is not their own in upper case."""
 _SIGNATURES = {"AWS4-HMAC-SHA256": "SigV4", "AWS": "SigV2"}
 _PUNCTUATION = "!#$%&'()*+,/:;<=>?@^`{|}"
-"""The characters that a field can have besides letters, digits and `_.-~`. Quotes, brackets and backslashes are encoded."""
+"""The punctuation that a field can have besides `_.-~`. Quotes, brackets and backslashes are encoded."""
 _MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split()
 
 

@@ -13,8 +13,8 @@ _SHOWN_PARAMETERS = frozenset(
     accessKey bucket continuation-token delimiter encoding-type end_marker events extract-archive fetch-owner format
     group key-marker limit list-type marker max-buckets max-keys max-parts max-uploads multipart-manifest name
     part-number part-number-marker partNumber path policyName prefix reverse start-after status suffix symlink
-    threshold temp_url_expires temp_url_prefix upload-id-marker uploadId user userOrGroup version-id version-id-marker versionId
-    x-id Action Expires X-Amz-Algorithm X-Amz-Date X-Amz-Expires X-Amz-SignedHeaders
+    threshold temp_url_expires temp_url_prefix upload-id-marker uploadId user userOrGroup version-id
+    version-id-marker versionId x-id Action Expires X-Amz-Algorithm X-Amz-Date X-Amz-Expires X-Amz-SignedHeaders
     """.split()
 )
 _PARAMETER = re.compile(r"(?<![^&])([^=&]*)=([^&]+)")

@@ -33,6 +33,7 @@ ENVIRON_KEYS = (
 _NAME_MAX, _PATH_MAX, _AGENT_MAX = 1024, 4096, 256
 """A client's texts are cut to these numbers of characters. No valid name is longer."""
 _SIGNED_BY = {".wsgi.tempurl": "a temporary URL", ".wsgi.formpost": "a signed form"}
+_ENDPOINTS = {"/info": "Info", "/metrics": "Metrics"}
 _REFUSALS = (401, 403)
 _NO_PARAMETERS: Mapping[str, str] = {}
 _Decisions = Mapping[tuple[str, bool], Reason | None]
@@ -62,7 +63,7 @@ def record_of(
         version_id, source = parameters.get("versionId", ""), s3_source
     else:
         api, (account, bucket, key) = SWIFT, _names(path)
-        level = OBJECT if key else "Container" if bucket else "Account" if account else ""
+        level = OBJECT if key else "Container" if bucket else "Account" if account else _ENDPOINTS.get(path, "")
         action = notes.action or swift_action(method, level, parameters, is_copy=bool(swift_source))
         version_id, source = parameters.get("version-id", ""), swift_source
     if source and not detail:
