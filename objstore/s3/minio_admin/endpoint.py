@@ -65,7 +65,6 @@ def _run(
     api, version, name = parts.groups("")
     notes = notes_of(environ)
     notes.api, notes.action = ADMIN, re.sub("[^A-Za-z0-9]", "", name[:64].title())
-    body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX) if api == "admin" else b""
     if api == "admin" and version != _VERSION:
         # Clients that try version 4 first fall back to version 3 only after this status.
         why = f"This store serves version {_VERSION} of MinIO's admin API."
@@ -76,6 +75,7 @@ def _run(
         raise unsupported(name if api == "admin" else f"{api}/{name}")
     if not environ.get("HTTP_AUTHORIZATION", "").startswith(ALGORITHM):
         raise denied(f"The request must have an Authorization header that is signed with {ALGORITHM}.")
+    body = read_whole_body(environ, environ["wsgi.input"], _BODY_BYTES_MAX)
     authenticate = partial(authentication.signed_for_admin, environ, body, now_s)
     key = authenticate()
     caller, query = IamCaller.of_key(environ, key), query_of(environ)
