@@ -18,6 +18,7 @@ from objstore.s3.call import S3Call
 from objstore.s3.operations import (
     attributes,
     bucket_encryption,
+    bucket_logging,
     buckets,
     cors,
     deletions,
@@ -54,6 +55,7 @@ TABLES: tuple[Mapping[Route, Operation], ...] = (
     notifications.OPERATIONS,
     watching.OPERATIONS,
     bucket_encryption.OPERATIONS,
+    bucket_logging.OPERATIONS,
     versions.OPERATIONS,
     object_lock.OPERATIONS,
     attributes.OPERATIONS,

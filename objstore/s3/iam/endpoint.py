@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
 
 from objstore.authz import key_tokens
@@ -16,12 +17,13 @@ from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
 from objstore.authz.iam.service import IDENTITIES, DirectoryChangeRefused, IdentityService, principal_of
-from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE
+from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE, describe_reason
 from objstore.authz.s3_acl import owner_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, WSGIApp, client_path_of
 from objstore.http.wsgi.request import Request
+from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.http.wsgi.subrequest import call, child_environ
 from objstore.s3.auth.authentication import Authentication
@@ -37,6 +39,7 @@ from objstore.s3.iam.query import (
     form_of,
     invalid,
     not_supported,
+    note_action,
     query_response,
 )
 
@@ -101,11 +104,15 @@ class IamEndpoint:
             refused = QueryRefused("InvalidClientTokenId", "The request needs a valid X-Auth-Token.")
             refused.status = HTTPStatus.UNAUTHORIZED
             raise refused
+        notes_of(environ).user = user
         # The auth filter decides ownership by itself here, so that no Deny can lock an owner out.
         is_owner = probe[keys.AUTHORIZE](Request(probe)) is None and bool(probe.get(keys.OWNER))
         # An account ACL can be withdrawn, so it must not let its users create keys or remove their own policies.
         is_by_acl = probe.get(keys.ACCESS_REASON, NO_RULE)[0] == ACCOUNT_ADMIN
         is_administrator = is_owner and not is_by_acl and not key_tokens.is_limited(probe)
+        notes_of(environ).rule = describe_reason(
+            probe.get(keys.ACCESS_REASON, NO_RULE) if is_administrator else NO_RULE
+        )
         home: ExternalUser | IamPrincipal | None = probe.get(EXTERNAL_USER) or probe.get(PRINCIPAL)
         owner = user.partition(":")[0]
         if home is not None and home.account == account:
@@ -116,6 +123,8 @@ class IamEndpoint:
 
     def _run(self, environ: Environ, identify: Callable[[bytes], IamCaller], now_s: float) -> tuple[str, Fields | None]:
         body = read_whole_body(environ, environ["wsgi.input"], BODY_BYTES_MAX)
+        with suppress(QueryRefused):  # A malformed form is reported only to an authenticated caller.
+            note_action(environ, form_of(body))
         caller = identify(body)
         form = form_of(body)
         name = form.get("Action", "")
