@@ -38,10 +38,11 @@ from objstore.http.wsgi.environ import (
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.request_notes import REQUEST_NOTES, RequestNotes, notes_of
 from objstore.http.wsgi.response import Response, page
+from objstore.http.wsgi.throttle import THROTTLE, Throttle
 
 
 def denial(request: Request, acl: str | None = None, info: ContainerInfo | None = None) -> Response | None:
-    """Returns a response that refuses the request, or None if the request is allowed.
+    """Returns a response that refuses the request, or None if the request is allowed and within its rate limits.
 
     acl: The container's read or write ACL, whichever the request needs.
     info: The container's information if the caller has it. Otherwise it is looked up.
@@ -49,6 +50,9 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     environ = request.environ
     if environ.get(AUTHORIZE) is None:
         return None
+    throttle: Throttle | None = environ.get(THROTTLE)
+    if throttle is not None and not throttle.admits_caller(environ):
+        return throttle.response()
     is_preauthorized = bool(environ.get(AUTHORIZE_OVERRIDE))
     if is_preauthorized and (SOURCE in environ or not bucket_rules.is_signed_with_account_key(environ)):
         return None
@@ -56,6 +60,9 @@ def denial(request: Request, acl: str | None = None, info: ContainerInfo | None 
     notes: RequestNotes | None = environ.get(REQUEST_NOTES)
     if notes is not None:
         notes.add_decision(environ, refused is None)
+    # A bucket's limit comes last, so that a client without access cannot use up its allowance.
+    if throttle is not None and refused is None and not throttle.admits_to_bucket(environ):
+        return throttle.response()
     return refused
 
 

@@ -33,6 +33,8 @@ COMMANDS = {
     "ready": "exit with 0 if the local proxy can store data, for health checks and scripts",
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
+    "usage": "show the requests, the traffic and the stored bytes of each bucket and user",
+    "limit": "list, set and remove limits on the request rate and bandwidth of users and buckets",
     "env": "print the settings for aws, rclone, s3cmd, mc and swift",
     "down": "stop a running cluster",
     "recovery-key": "show or replace the key with which a lost directory is restored from its drives",

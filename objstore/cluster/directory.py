@@ -12,6 +12,7 @@
     DIR/log/changes.log                   the journal of administrative changes (admin/journal.py)
     DIR/cache/<node>/*.recon              the daemons' reports of their passes
     DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
+    DIR/cache/usage.db                    the proxy's requests by user and bucket (db/usage_ledger.py)
     DIR/run/                              the supervisor's control socket and lock (0700)
 
 A cluster exists if DIR/etc exists. Init writes everything to a draft directory and renames it to DIR/etc last.
@@ -63,6 +64,10 @@ class ClusterDirectory:
         """The file with the local proxy's request statistics for the last 24 hours
         (http/telemetry/request_history.py)."""
         return self.root / "cache" / "requests.day"
+
+    @property
+    def usage_ledger(self) -> Path:
+        return self.root / "cache" / "usage.db"
 
     @property
     def exists(self) -> bool:

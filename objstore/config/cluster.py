@@ -98,6 +98,8 @@ class Cluster:
     traffic: TrafficMode = TrafficMode.OPEN
     unauthenticated_hosts: tuple[HostNetwork, ...] = ()
     recording: RecordingSettings = RecordingSettings()
+    usage_names_max: int = 0
+    """0 if usage is not counted."""
 
 
 def _target_names(value: str) -> tuple[str, ...]:
@@ -129,6 +131,10 @@ class OwnSettings(Settings):
         networks,
         "The addresses or networks of hosts that cannot prove the cluster key, such as Swift's nodes and proxies. "
         "They are admitted by address, and traffic with them is not encrypted.",
+    )
+    usage: bool = setting("yes", boolean, "Count the requests and bytes of each user and bucket.")
+    usage_names_max: int = setting(
+        "1000", number(1, 10_000), "Number of users, and of buckets, that a node counts separately in one day."
     )
     audit_file: str = setting(
         "",
@@ -263,9 +269,8 @@ def load_cluster(swift_dir: Path) -> Cluster:
         own.audit_target,
         own.bucket_log_interval,
     )
-    return Cluster(
-        swift_dir, secrets, policies, limits.limits(), is_strong, traffic, own.unauthenticated_hosts, recording
-    )
+    hosts, usage_names_max = own.unauthenticated_hosts, own.usage_names_max if own.usage else 0
+    return Cluster(swift_dir, secrets, policies, limits.limits(), is_strong, traffic, hosts, recording, usage_names_max)
 
 
 def _pairs(ini: IniFile, section: str) -> dict[str, str]:

@@ -30,7 +30,7 @@ from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import cluster, drives, nodes, users
+from objstore.console.api import cluster, drives, nodes, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -192,6 +192,10 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("GET", "/api/v1/requests/MINUTES"): cluster.requests,
     ("GET", "/api/v1/traffic"): cluster.traffic,
     ("GET", "/api/v1/totals"): cluster.totals,
+    ("GET", "/api/v1/usage"): usage.usage,
+    ("GET", "/api/v1/usage/PERIOD"): usage.usage,
+    ("GET", "/api/v1/limits"): usage.list_limits,
+    ("POST", "/api/v1/limits"): usage.change_limit,
     ("GET", "/api/v1/rings"): cluster.rings,
     ("GET", "/api/v1/processes"): cluster.processes,
     ("POST", "/api/v1/steps"): nodes.pause,

@@ -1,7 +1,7 @@
 """A rate limiter that computes delays from times that the caller supplies. Pure.
 
 The runner uses it to pace jobs. Passes use their own instances for smaller units, such as the rows of one container or
-the bytes of one file.
+the bytes of one file. The proxy uses it for the limits of users and buckets.
 """
 
 from __future__ import annotations
@@ -15,15 +15,16 @@ class Pacer:
 
     per_second: The allowed rate. 0 means no limit.
     burst_s: The time for which unused allowance is saved.
+    cell: The place of its state, which is one number. Pacers that have the same cell share the rate.
     """
 
     __slots__ = ("_per_second", "_burst_s", "_free_at")
 
-    def __init__(self, per_second: float, burst_s: float = BURST_S) -> None:
+    def __init__(self, per_second: float, burst_s: float = BURST_S, cell: memoryview[float] | None = None) -> None:
         assert per_second >= 0
         self._per_second = per_second
         self._burst_s = burst_s
-        self._free_at = float("-inf")
+        self._free_at = [float("-inf")] if cell is None else cell
 
     @property
     def is_unlimited(self) -> bool:
@@ -32,11 +33,11 @@ class Pacer:
     def charge(self, now: float, amount: float = 1) -> None:
         """Records that `amount` units were used at `now`, in monotonic seconds."""
         if self._per_second and amount > 0:
-            self._free_at = max(self._free_at, now - self._burst_s) + amount / self._per_second
+            self._free_at[0] = max(self._free_at[0], now - self._burst_s) + amount / self._per_second
 
     def wait_s(self, now: float) -> float:
         """Returns the seconds until the next unit is allowed, or 0.0 if it is allowed now."""
-        return max(0.0, self._free_at - now)
+        return max(0.0, self._free_at[0] - now)
 
     def allowance(self, now: float) -> int | None:
         """Returns the number of units allowed now, so that the rate holds over the burst time. None means no limit."""
@@ -44,5 +45,5 @@ class Pacer:
             return None
         if self.wait_s(now) > 0:
             return 0
-        idle_s = min(self._burst_s, now - self._free_at)
+        idle_s = min(self._burst_s, now - self._free_at[0])
         return max(1, int(idle_s * self._per_second))

@@ -8,6 +8,7 @@ __all__ = [
     "HTTPStatus",
     "KNOWN",
     "RATE_LIMITED",
+    "SLOW_DOWN_LINE",
     "TOO_MANY_BACKEND_REQUESTS",
     "is_success",
     "reason",
@@ -66,6 +67,9 @@ BLACKLISTED = 497
 
 RATE_LIMITED = 498
 """The account or container has exceeded its rate limit at the proxy."""
+
+SLOW_DOWN_LINE = "503 Slow Down"
+"""The status line, as AWS sends it, of a request above the limit of a user or a bucket."""
 
 CLIENT_CLOSED_REQUEST = 499
 """The client disconnected before its request was complete."""

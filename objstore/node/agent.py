@@ -17,7 +17,9 @@ from objstore.admin.configuration.settings import node_values
 from objstore.admin.reports.node_report import node_report
 from objstore.admin.reports.progress_monitor import partition_sizes_report
 from objstore.admin.reports.request_history import day_report
+from objstore.admin.reports.stored_buckets import buckets_report
 from objstore.admin.reports.stored_totals import totals_report
+from objstore.admin.reports.usage import usage_report
 from objstore.admin.users import token_keys
 from objstore.admin.users.propagation import apply_access_keys, apply_user_change
 from objstore.cluster.agent import service
@@ -34,6 +36,7 @@ from objstore.cluster.local.servers import read_servers, scan_servers
 from objstore.cluster.trust.certificate import CERTIFICATE_FILE, KEY_FILE
 from objstore.config.errors import ConfigError
 from objstore.core.errors import DomainError
+from objstore.core.usage import PERIODS
 from objstore.http.server.listener import Server, ServerLimits
 from objstore.http.transport.tls import server_context
 from objstore.http.wsgi.environ import WSGIApp
@@ -120,6 +123,8 @@ def _prepare(directory: ClusterDirectory) -> tuple[_Rounds, service.Agent, ssl.S
                 "status": partial(node_report, directory),
                 "requests": partial(day_report, directory),
                 "totals": partial(totals_report, directory),
+                "buckets": partial(buckets_report, directory),
+                **{f"usage-{period}": partial(usage_report, directory, period) for period in PERIODS},
                 "sizes": partial(partition_sizes_report, directory),
                 "config": partial(node_values, directory),
             },

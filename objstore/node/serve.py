@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from objstore.cluster.directory import ClusterDirectory
 from objstore.cluster.local.identity import drive_paths
 from objstore.cluster.local.servers import RECON_KEY, ServerFile
 from objstore.config.cluster import load_cluster
@@ -40,6 +41,7 @@ from objstore.node.admission import admission_of
 from objstore.node.assembly import build
 from objstore.node.config_lease import ConfigLease
 from objstore.node.identity import server_identity
+from objstore.node.usage import count_usage, with_limits
 from objstore.node.watchdog import spawn_watchdog
 from objstore.object.consistency import write_notes
 from objstore.runtime import green
@@ -49,7 +51,7 @@ from objstore.runtime.process import shutdown
 from objstore.runtime.process.priority import Priority, set_priority
 from objstore.runtime.process.supervisor import CannotStart
 from objstore.runtime.process.worker import Program, Worker
-from objstore.runtime.shared_memory import generations
+from objstore.runtime.shared_memory import generations, pacing
 from objstore.runtime.shared_memory.connection_shares import ConnectionShare, ConnectionShares
 from objstore.runtime.telemetry import logs
 
@@ -61,16 +63,19 @@ def programs(
     log_directory: Path | None = None,
     history: Path | None = None,
     lease: ConfigLease | None = None,
+    directory: ClusterDirectory | None = None,
 ) -> list[Program]:
     """Returns one Program for each worker of each server.
 
     log_directory: The directory with one log file per role and node. If it is None, each server's settings apply.
     history: The file that stores the proxy's request history of the last 24 hours, or None to keep no history.
     lease: The lease without which the proxy and the console refuse clients, or None if they need none.
+    directory: The directory with the proxy's limits and its usage ledger, or None for a proxy without them.
     """
     # The shared memory is created before the fork, so that all workers see each other's changes.
     generations.create()
     leases.create()
+    pacing.create()
     servers = tuple(servers)
     _connect_console(servers)
     found = []
@@ -93,6 +98,7 @@ def programs(
                         shares=shares,
                         shared_notes=shared_notes,
                         lease=lease,
+                        directory=directory,
                     ),
                     index=index,
                     device=_devices(server),
@@ -124,6 +130,7 @@ def serve(
     shares: ConnectionShares | None = None,
     shared_notes: write_notes.SharedNotes | None = None,
     lease: ConfigLease | None = None,
+    directory: ClusterDirectory | None = None,
 ) -> None:
     """Runs in the child process until the supervisor stops it. Raises CannotStart."""
     if not worker.is_guest:
@@ -137,9 +144,13 @@ def serve(
     feed = request_feed.begin() if server.role == "proxy-server" else None
     try:
         with server_identity(server) as with_gate, shutdown.collecting() as shutdown_hooks:
+            if feed is not None and directory is not None:
+                count_usage(directory, feed)
             with write_notes.using(shared_notes):
                 app, notes = build(server.ini, server.role)
             app = with_metrics(with_gate(app), server, counts)
+        if server.role == "proxy-server" and directory is not None:
+            app = with_limits(app, directory)
         if lease is not None and server.role in CLIENT_FACING_ROLES:
             app = lease.guarding(app, server.role, stop)
         tls = tls_context(server)

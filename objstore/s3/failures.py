@@ -19,6 +19,7 @@ from objstore.s3.protocol.target import S3Target
 TARGET = "objstore.s3.target"
 """The environ key of the request's S3Target, once its path has been parsed."""
 _logger = logging.getLogger("objstore.s3")
+_CORS_HEADERS = ("access-control-", "vary")
 _CONDITIONS = {
     "HTTP_IF_MATCH": "If-Match",
     "HTTP_IF_UNMODIFIED_SINCE": "If-Unmodified-Since",
@@ -30,6 +31,16 @@ _CONDITIONS = {
 def failure_response(environ: Environ, error: Exception) -> Response:
     """Returns the response to a request that raised this error. An unexpected error is logged."""
     return _response(environ, s3_error_of(environ, error))
+
+
+def as_slow_down(environ: Environ, response: Response, reason: str) -> Response:
+    """Replaces the response of an operation, whatever it has made of a subrequest that a rate limit refused."""
+    if notes_of(environ).error == "SlowDown":
+        return response
+    if hasattr(response.body, "close"):
+        response.body.close()
+    cors = {name: text for name, text in response.headers.items() if name.lower().startswith(_CORS_HEADERS)}
+    return failure_response(environ, S3Error("SlowDown", reason, headers=cors))
 
 
 def s3_error_of(environ: Environ, error: Exception) -> S3Error:

@@ -26,11 +26,12 @@ from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency import cohorts
-from objstore.s3.auth.authentication import Authentication, check_unsigned, payload_of
+from objstore.s3.auth.authentication import Authentication, check_rate_limits, check_unsigned, payload_of
 from objstore.s3.call import S3Call
-from objstore.s3.failures import TARGET, failure_response
+from objstore.s3.failures import TARGET, as_slow_down, failure_response
 from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
@@ -127,6 +128,8 @@ class S3:
             response = WebsiteRequest(self._app, environ, bucket, self._settings).respond()
         else:
             response = self._respond(environ, bucket)
+            if THROTTLE in environ and environ[THROTTLE].refusal and TARGET in environ:
+                response = as_slow_down(environ, response, environ[THROTTLE].refusal)
         cohorts.next_stage()
         transaction = environ.get(keys.TRANSACTION_ID, "")
         headers = [(_shown_name(name), value) for name, value in response.headers.items()]
@@ -172,6 +175,7 @@ class S3:
                 cohorts.next_stage()
                 signed = self._authentication.signed(environ, query, self._clock.now().seconds, bucket)
                 signed.key.identify(environ)
+                check_rate_limits(environ)
             else:
                 check_unsigned(environ)
             cohorts.next_stage()

@@ -31,6 +31,7 @@ from objstore.cluster.configuration.record import ConfigRecord, read_record, wri
 from objstore.cluster.directory import ClusterDirectory
 from objstore.config.errors import ConfigError, with_location
 from objstore.config.report import check
+from objstore.core.rate_limits import is_limit_entry
 from objstore.middleware.auth.tempauth.settings import TempauthSettings
 from objstore.middleware.auth.tempauth.users import CHECK_INTERVAL_S
 from objstore.middleware.encryption.keymaster import KeymasterSettings, keyring_of
@@ -85,7 +86,7 @@ class NodeFiles:
         changed = {
             name: entry
             for name, entry in config.entries.items()
-            if not is_credential(name) and entry != before.config.entries.get(name)
+            if not (is_credential(name) or is_limit_entry(name)) and entry != before.config.entries.get(name)
         }
         if changed:
             values = {name: entry.value for name, entry in changed.items()}
@@ -96,7 +97,9 @@ class NodeFiles:
                 for version in versions:
                     own = {name: value for name, value in values.items() if changed[name].version == version}
                     record = self._apply_settings(record, config, own)
-        record = replace(record, config=config)
+        # The proxy reads limits from the record itself. Only an earlier release can have noted a problem with one.
+        problems = {name: text for name, text in record.problems.items() if not is_limit_entry(name)}
+        record = replace(record, config=config, problems=problems)
         if record.needs_reload or (LATEST_CHANGE in record.problems and config != before.config):
             write_record(self.directory, record)
             record = _with_problem(record, [LATEST_CHANGE], reload_and_wait(self.directory))

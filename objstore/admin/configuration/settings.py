@@ -10,7 +10,7 @@ import base64
 import hmac
 import re
 import secrets
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from objstore.admin import journal
@@ -92,6 +92,13 @@ def add_key(directory: ClusterDirectory, key_id: str, author: str) -> dict[str, 
 
     result = _store(directory, changes, [name], author, "add-key", key_id)
     return result | {"is_new": read_record(directory).config.value(name) == new}
+
+
+def store_entry(
+    directory: ClusterDirectory, name: str, value: Callable[[ClusterConfig], str | None], author: str, *words: str
+) -> dict[str, Any]:
+    """Stores an entry that is not a line of an ini file. `words` describe the change in the journal."""
+    return _store(directory, lambda config: {name: value(config)}, [name], author, *words)
 
 
 def node_values(directory: ClusterDirectory) -> dict[str, Any]:

@@ -27,7 +27,7 @@ SCAN_S = 2.0
 """The deadline for reading the databases of a node. A node with more accounts reports those that it has read."""
 RESPONSE_TIMEOUT_S = 4.0
 """The deadline for all other nodes together."""
-_GRACE_S = 1.0
+GRACE_S = 1.0
 
 Partitions = dict[str, StoredTotals]
 
@@ -60,16 +60,21 @@ def _parsed(report: Fields) -> tuple[Partitions, bool]:
         raise BadFields("totals: expected three numbers for each partition") from None
 
 
-def _local(directory: ClusterDirectory) -> tuple[Partitions, bool]:
-    """Reads the local drives of the account ring concurrently."""
-    rings, until_s = RingAdmin(directory), time.monotonic() + SCAN_S
-    drives = [
+def local_drives(directory: ClusterDirectory, ring: str) -> list[Path]:
+    """Returns this node's drives in a ring."""
+    rings = RingAdmin(directory)
+    return [
         server.devices / device.device
         for server in rings.servers
-        for device in rings.rings["account"].devices
+        for device in rings.rings[ring].devices
         if device is not None and (device.ip, device.port) == server.address
     ]
-    results = call_with_timeout({drive: partial(_of_drive, drive, until_s) for drive in drives}, SCAN_S + _GRACE_S)
+
+
+def _local(directory: ClusterDirectory) -> tuple[Partitions, bool]:
+    """Reads the local drives of the account ring concurrently."""
+    drives, until_s = local_drives(directory, "account"), time.monotonic() + SCAN_S
+    results = call_with_timeout({drive: partial(_of_drive, drive, until_s) for drive in drives}, SCAN_S + GRACE_S)
     return _merged(results.get(drive, ({}, False)) for drive in drives)
 
 

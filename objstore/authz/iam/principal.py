@@ -57,3 +57,8 @@ class IamPrincipal:
             return found
         limit = self.boundary.decisive(request)
         return found if limit is not None and limit.allows else limit
+
+
+def user_in(groups: str) -> str:
+    """Returns account:user from a REMOTE_USER, or "". It is the first group with a colon."""
+    return next((group for group in groups.split(",") if ":" in group), "")

@@ -259,7 +259,7 @@ def supervise(
             extra = [drive_keeper.with_keeper(each, directory) if each is host else each for each in extra]
             extra += [config_follower.program(directory, lease)] if lease else []
             gated = [_gated(each, directory) for each in servers]
-            serving = programs(gated, directory.log, directory.request_history, lease)
+            serving = programs(gated, directory.log, directory.request_history, lease, directory)
             if grace_s is not None:
                 serving = [replace(each, grace_s=grace_s) for each in serving]
             return shared_processes.arranged([*serving, *background, *extra], servers, directory.log)

@@ -14,6 +14,7 @@ import json
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import partial
 from typing import cast
 
 from objstore.cluster.agent.admission import TooManyGuesses
@@ -28,6 +29,7 @@ from objstore.cluster.trust.signature import NotSigned, UnknownKey, is_digest_of
 from objstore.cluster.trust.token_store import TokenRefused
 from objstore.config.errors import ConfigError
 from objstore.core.errors import BadRequest, DomainError
+from objstore.core.usage import PERIODS
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import management
 from objstore.http.wsgi.environ import RAW_TARGET, Environ, StartResponse
@@ -57,6 +59,10 @@ class _Route:
     call: Callable[[Agent, bytes], bytes]
     body_max: int
     content_type: str = JSON
+
+
+def _report(name: str, agent: Agent, body: bytes) -> bytes:
+    return agent.report(name)
 
 
 ROUTES = {
@@ -93,6 +99,10 @@ ROUTES = {
     ("GET", "/v1/reports/requests"): _Route(lambda agent, _: agent.report("requests"), 0),
     ("GET", "/v1/reports/totals"): _Route(lambda agent, _: agent.report("totals"), 0),
     ("GET", "/v1/reports/sizes"): _Route(lambda agent, _: agent.report("sizes"), 0),
+    **{
+        ("GET", f"/v1/reports/{name}"): _Route(partial(_report, name), 0)
+        for name in ("buckets", *(f"usage-{period}" for period in PERIODS))
+    },
     ("GET", "/v1/rings"): _Route(Agent.rings, 0, _OCTETS),
     ("PUT", "/v1/rings"): _Route(Agent.install, BYTES_MAX),
     ("PUT", "/v1/rings/forced"): _Route(Agent.install_by_force, BYTES_MAX),

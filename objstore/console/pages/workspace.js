@@ -21,6 +21,7 @@ import { overviewView } from "./overview.js";
 import { RequestError } from "./requests.js";
 import { ringsView } from "./rings.js";
 import { Uploads } from "./uploads.js";
+import { usageView } from "./usage.js";
 
 /** @typedef {{node: HTMLElement, title: string, uploaded?: (upload: import("./uploads.js").Upload) => void}} View */
 
@@ -31,6 +32,7 @@ const PAGES = /** @type {const} */ ([
     { href: "#/cluster/overview", text: "Overview", picture: "overview", view: overviewView },
     { href: "#/cluster", text: "Status", picture: "nodes", view: clusterView },
     { href: "#/cluster/requests", text: "Requests", picture: "chart", view: historyView },
+    { href: "#/cluster/usage", text: "Usage", picture: "gauge", view: usageView },
     { href: "#/cluster/rings", text: "Rings", picture: "ring", view: ringsView },
     { href: "#/cluster/configuration", text: "Configuration", picture: "sliders", view: configurationView },
 ]);

@@ -22,7 +22,7 @@ from math import inf
 from operator import itemgetter, sub
 from time import monotonic
 
-from objstore.http.status import CLIENT_CLOSED_REQUEST, KNOWN
+from objstore.http.status import CLIENT_CLOSED_REQUEST, KNOWN, SLOW_DOWN_LINE
 from objstore.http.wsgi.environ import ExchangeOutcome, ExchangeRecord, Recorder
 from objstore.runtime.shared_memory.rows import Row, SharedRows
 from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
@@ -232,6 +232,8 @@ def _of_class(digit: str) -> list[int]:
 
 def _status_index(line: str, is_complete: bool) -> int:
     """Returns the index in STATUSES for a status line without its version. The line is "" if none was sent."""
+    if line == SLOW_DOWN_LINE:  # The client is at fault, so alerts on server errors must not count it.
+        return _STATUS_INDEX["429"]
     status = line[:3] if is_complete else str(int(CLIENT_CLOSED_REQUEST))
     return _STATUS_INDEX.get(status, _STATUS_INDEX[OTHER])
 

@@ -29,8 +29,9 @@ from objstore.http.wsgi.readiness import READINESS, Readiness
 from objstore.http.wsgi.response import Response, page
 from objstore.http.wsgi.subrequest import call, child_environ
 from objstore.middleware.auth.tempauth.tokens import derived_key
-from objstore.middleware.monitoring import node_metrics
+from objstore.middleware.monitoring import node_metrics, usage
 from objstore.middleware.monitoring.node_metrics import NodeMetrics
+from objstore.middleware.monitoring.usage import UsageMeter
 from objstore.runtime import green
 from objstore.runtime.telemetry import exposition
 from objstore.runtime.telemetry.exposition import MetricDefinition, MetricFamily
@@ -42,7 +43,7 @@ TOLERATED = MetricDefinition(
     "Number of further drives that may fail before a policy's data, reads or writes are affected.",
     ("policy", "of"),
 )
-DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS, TOLERATED)
+DEFINITIONS = (*request_counts.DEFINITIONS, *node_metrics.DEFINITIONS, TOLERATED, *usage.DEFINITIONS)
 """The definitions of all metrics."""
 NODE_TIMEOUT_S = 1.0
 """The timeout for reading the node's state, so that a stalled drive cannot block a scrape. Prometheus waits 10 s."""
@@ -58,10 +59,11 @@ def metrics_token(secrets: HashSecrets) -> str:
 
 
 class ScrapeRenderer:
-    """The renderer of the response to a scrape. `counts` is None if requests are not measured."""
+    """The renderer of the response to a scrape. `counts` and `meter` are None if they measure nothing."""
 
-    def __init__(self, counts: RequestCounts | None, node: NodeMetrics) -> None:
+    def __init__(self, counts: RequestCounts | None, node: NodeMetrics, meter: UsageMeter | None = None) -> None:
         self._counts = counts
+        self._meter = meter
         self._node = node
         self._threads = green.ThreadPool(1)
         self._refreshing: green.Future | None = None
@@ -81,6 +83,8 @@ class ScrapeRenderer:
                 for purpose, count in counts.items():
                     tolerated.add(count, policy, purpose)
             yield tolerated
+        if self._meter is not None:
+            yield from self._meter.families()
 
     def _node_families(self) -> list[MetricFamily]:
         """Returns the node's metrics. While a drive stalls, returns the previous values, whose age a metric reports."""
@@ -170,4 +174,5 @@ def filter_factory(global_conf: dict[str, str], **local_conf: str) -> Callable[[
     token = metrics_token(load_cluster(swift_dir).secrets)
     certificate = global_conf.get("cert_file")
     node = NodeMetrics(swift_dir, Path(certificate) if certificate else None)
-    return lambda app: Metrics(app, ScrapeRenderer(request_counts.of_this_process(), node), OperatorCheck(app, token))
+    counts, meter = request_counts.of_this_process(), usage.of_this_process()
+    return lambda app: Metrics(app, ScrapeRenderer(counts, node, meter), OperatorCheck(app, token))

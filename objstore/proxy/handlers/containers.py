@@ -7,14 +7,16 @@ from functools import partial
 from objstore.authz import swift_acl
 from objstore.authz.bucket_access import ACL, OLD_ACL
 from objstore.authz.check import denial, is_owner
+from objstore.authz.iam.principal import user_in
 from objstore.core.constraints import check_metadata, check_name
 from objstore.core.errors import BadRequest
 from objstore.core.http.headers import environ_key, title
-from objstore.core.names import ClientPath, text_of, wsgi_of
+from objstore.core.names import RESERVED, ClientPath, quoted, text_of, wsgi_of
 from objstore.core.policy import Policy
 from objstore.core.uploads import bucket_of
+from objstore.core.usage import CREATOR_SYSMETA
 from objstore.http.status import HTTPStatus, is_success
-from objstore.http.wsgi.environ import RESELLER, Environ
+from objstore.http.wsgi.environ import REMOTE_USER, RESELLER, Environ
 from objstore.http.wsgi.request import Request
 from objstore.http.wsgi.response import Response, page, plain
 from objstore.proxy.consistency.container_deletion import ContainerDeletions
@@ -115,7 +117,14 @@ class ContainerHandlers:
             return failure(HTTPStatus.CONFLICT)
         default = self._services.cluster.policies.default
         headers.append(container_change.policy(None if policy is None else policy.index, default.index))
-        return self._put(request, account, container, headers)
+        return self._put(request, account, container, headers + self._creator(environ, account, container))
+
+    def _creator(self, environ: Environ, account: str, container: str) -> Headers:
+        """Returns the header that records who creates a new container, whose stored bytes then count as that user's."""
+        user = user_in(environ.get(REMOTE_USER) or "")
+        if not user or container.startswith(RESERVED) or self._infos.container(environ, account, container).exists:
+            return []
+        return [(title(CREATOR_SYSMETA), quoted(user))]
 
     def _has_other_policy(self, environ: Environ, account: str, container: str, policy: Policy) -> bool:
         """Returns whether a strong read shows that the replicas will refuse a PUT with this policy.

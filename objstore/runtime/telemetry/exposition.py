@@ -31,7 +31,7 @@ class MetricDefinition:
 
     name: The name used in queries. A counter's name ends with _total. A histogram's omits _bucket, _sum and _count.
     text: The help text, in one sentence.
-    labels: The label names. Each label must have few values, and no value that a client chooses.
+    labels: The label names. Each label must have a bounded number of values.
     """
 
     name: str

@@ -10,9 +10,10 @@ import hashlib
 import hmac
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import NamedTuple
 
 from objstore.authz.access_keys import AccessKey, AccessKeys, UserDirectoryUnavailable
@@ -20,6 +21,7 @@ from objstore.core.errors import InvalidName
 from objstore.core.names import quoted, text_of, wsgi_of
 from objstore.http.wsgi.environ import RAW_TARGET, Environ
 from objstore.http.wsgi.request_notes import notes_of
+from objstore.http.wsgi.throttle import ASSUMED_BY, THROTTLE
 from objstore.s3.auth import sessions, signature_v2, signature_v4
 from objstore.s3.auth.payload import (
     CHUNKED,
@@ -244,6 +246,7 @@ class Authentication:
             parent = self._find_key(parent_id)
             if parent is None or parent.session_key is None or sessions.fingerprint(parent) != fingerprint:
                 raise S3Error("InvalidToken")
+            return replace(key, identify=partial(_identify_assumed, key, parent.user))
         return key
 
     def _find_key(self, key_id: str) -> AccessKey | None:
@@ -251,6 +254,17 @@ class Authentication:
             return self._keys.find(key_id)
         except UserDirectoryUnavailable:
             raise S3Error("ServiceUnavailable", "The access key could not be looked up. Try again.") from None
+
+
+def _identify_assumed(key: AccessKey, assumed_by: str, environ: Environ) -> None:
+    key.identify(environ)
+    environ[ASSUMED_BY] = assumed_by
+
+
+def check_rate_limits(environ: Environ) -> None:
+    """Raises S3Error if the caller, who must have been identified, has exceeded a limit."""
+    if THROTTLE in environ and not environ[THROTTLE].admits_caller(environ):
+        raise S3Error("SlowDown", environ[THROTTLE].refusal)
 
 
 def check_unsigned(environ: Environ) -> None:

@@ -13,6 +13,7 @@ from objstore.authz.iam.service import principal_of
 from objstore.authz.policy.document import PolicyRequest
 from objstore.authz.s3_acl import arn_of
 from objstore.http.wsgi.environ import SESSION, Environ
+from objstore.s3.auth.authentication import check_rate_limits
 
 ActionValues = Mapping[str, Sequence[str]]
 """The condition values that belong to an action, by lower-case key."""
@@ -36,8 +37,9 @@ class IamCaller:
 
     @classmethod
     def of_key(cls, environ: Environ, key: AccessKey) -> IamCaller:
-        """Returns the signer of a request. Raises UserDirectoryUnavailable."""
+        """Returns the signer of a request. Raises UserDirectoryUnavailable, or S3Error above a rate limit."""
         key.identify(environ)
+        check_rate_limits(environ)
         is_administrator = key.is_administrator and key.session is None
         return cls(environ, key.account, key.owner, key.user, is_administrator, principal_of(environ))
 

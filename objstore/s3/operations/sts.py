@@ -28,7 +28,7 @@ from objstore.http.wsgi.environ import Environ
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
 from objstore.s3.auth import sessions
-from objstore.s3.auth.authentication import Authentication
+from objstore.s3.auth.authentication import Authentication, check_rate_limits
 from objstore.s3.call import read_whole_body
 from objstore.s3.iam import role_sessions
 from objstore.s3.iam.openid import IdTokenRefused, OpenIdVerifier
@@ -97,6 +97,8 @@ def respond(
             return action, _assume_role_with_web_identity(environ, verifier, parameters, int(now_s))
         if key is None:
             raise QueryRefused("AccessDenied", f"{action} must be signed with an access key.")
+        key.identify(signer := environ.copy())
+        check_rate_limits(signer)
         return action, _SIGNED[action](environ, key, parameters, int(now_s))
 
     return query_response(environ, _NAMESPACE, run)

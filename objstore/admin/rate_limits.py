@@ -1,0 +1,104 @@
+"""The operations of `objstore limit` and of the console's limits. Their results are JSON values.
+
+Every function may raise DomainError, ConfigError or OSError.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from objstore.admin.configuration.catalog import SettingRefused
+from objstore.admin.configuration.settings import store_entry
+from objstore.admin.reports.stored_buckets import cluster_buckets
+from objstore.cluster.configuration.document import ClusterConfig
+from objstore.cluster.configuration.record import read_record
+from objstore.cluster.directory import ClusterDirectory
+from objstore.core.rate_limits import (
+    ACCOUNT,
+    BUCKET,
+    KINDS,
+    LIMITS_MAX,
+    NAME_MAX,
+    USER,
+    LimitSubject,
+    RateLimit,
+    limits_in,
+)
+from objstore.middleware.limits.throttle.table import CHECK_INTERVAL_S
+
+
+def list_limits(directory: ClusterDirectory) -> dict[str, Any]:
+    """Returns the `limits`, in which 0 stands for a rate that is not limited."""
+    limits = _limits_of(read_record(directory).config)
+    return {"limits": [subject._asdict() | limit._asdict() for subject, limit in limits.items()]}
+
+
+def change_limit(
+    directory: ClusterDirectory, kind: str, name: str, rates: Mapping[str, int], author: str
+) -> dict[str, Any]:
+    """Changes some rates of a limit, and removes it if all are 0. Returns the `limit`, the `version` and the `nodes`.
+
+    rates: New values for fields of RateLimit.
+    """
+    if problem := RateLimit(**rates).problem():
+        raise SettingRefused(problem)
+    subject = _subject(directory, kind, name)
+
+    def value(config: ClusterConfig) -> str | None:
+        limits = _limits_of(config)
+        if subject not in limits and not any(rates.values()):
+            raise SettingRefused(f"the {kind} {subject.name} has no limit; see: objstore limit list")
+        if subject not in limits and len(limits) >= LIMITS_MAX:
+            raise SettingRefused(f"the cluster has the maximum of {LIMITS_MAX} limits; remove one first")
+        return limits.get(subject, RateLimit())._replace(**rates).text or None
+
+    options = (word for field, rate in rates.items() for word in (f"--{field}", str(rate)))
+    result = store_entry(
+        directory, subject.entry_name, value, author, "limit", "set", f"--{kind}", subject.name, *options
+    )
+    time.sleep(CHECK_INTERVAL_S)  # The proxies then have the change.
+    limit = _limits_of(read_record(directory).config).get(subject, RateLimit())
+    return result | {"limit": subject._asdict() | limit._asdict()}
+
+
+def _limits_of(config: ClusterConfig) -> dict[LimitSubject, RateLimit]:
+    return limits_in((name, entry.value) for name, entry in config.entries.items())
+
+
+def _subject(directory: ClusterDirectory, kind: str, name: str) -> LimitSubject:
+    if kind not in KINDS:
+        raise SettingRefused(f"kind: expected one of {', '.join(KINDS)}")
+    if not (0 < len(name) <= NAME_MAX and name.isprintable()):
+        raise SettingRefused(f"expected the name of the {kind}, with up to {NAME_MAX} printable characters")
+    if kind == USER:
+        if not all(name.partition(":")):
+            raise SettingRefused(f"{name}: expected ACCOUNT:USER, as objstore usage shows it")
+        return LimitSubject.of_user(name)
+    if kind == ACCOUNT:
+        if ":" in name:
+            raise SettingRefused(f"{name}: expected an account, which is the part of ACCOUNT:USER before the colon")
+        return LimitSubject(ACCOUNT, name)
+    return LimitSubject(BUCKET, _full_name(directory, name))
+
+
+def _full_name(directory: ClusterDirectory, bucket: str) -> str:
+    """Returns storage account/bucket. A name alone would let another account use up the allowance."""
+
+    def matching(names: Iterable[str]) -> list[str]:
+        return sorted(name for name in names if bucket in (name, name.partition("/")[2]))
+
+    limited = [each.name for each in _limits_of(read_record(directory).config) if each.kind == BUCKET]
+    if bucket in limited:
+        return bucket
+    stored = cluster_buckets(directory)
+    found = matching(stored.creators) or matching(limited)
+    if len(found) > 1:
+        raise SettingRefused(f"several accounts have such a bucket; name one of {', '.join(found[:10])}")
+    if found:
+        return found[0]
+    if stored.notes and bucket.count("/") == 1:
+        return bucket
+    hint = "; not all drives were read, so name it as AUTH_account/bucket" if stored.notes else ""
+    raise SettingRefused(f"{bucket}: there is no such bucket{hint}")

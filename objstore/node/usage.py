@@ -1,0 +1,34 @@
+"""Connects a proxy worker with the usage ledger and the limits of its directory."""
+
+from __future__ import annotations
+
+from objstore.cluster.directory import ClusterDirectory
+from objstore.config.cluster import load_cluster
+from objstore.db.usage_ledger import UsageLedger, UsageRows
+from objstore.http.wsgi.environ import WSGIApp
+from objstore.middleware.limits.throttle.edge import Throttling
+from objstore.middleware.limits.throttle.table import LimitFile
+from objstore.middleware.monitoring import usage
+from objstore.middleware.monitoring.activity.feed import RequestFeed
+from objstore.runtime.process import shutdown
+from objstore.runtime.shared_memory import pacing
+
+
+def count_usage(directory: ClusterDirectory, feed: RequestFeed) -> None:
+    """Starts counting, unless that is turned off. Call it before the pipeline is built. Raises ConfigError."""
+
+    def stored() -> UsageRows:
+        # This import is deferred, because it loads the whole agent protocol.
+        from objstore.admin.reports.stored_buckets import cluster_buckets
+
+        return cluster_buckets(directory).sizes
+
+    if names_max := load_cluster(directory.etc).usage_names_max:
+        meter = usage.begin(usage.UsageMeter(UsageLedger(directory.usage_ledger), names_max, stored))
+        feed.subscribe(meter.count)
+        shutdown.register(meter.save)
+
+
+def with_limits(app: WSGIApp, directory: ClusterDirectory) -> WSGIApp:
+    shared = pacing.create()
+    return Throttling(app, LimitFile(directory, shared).current, shared).__call__
