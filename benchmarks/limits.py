@@ -75,9 +75,8 @@ class Phase:
 
     def line(self, name: str, quiet: Phase) -> str:
         p99 = self.percentile_ms(99)
-        text = (
-            f"{name:28} p50 {self.percentile_ms(50):7.2f} ms  p99 {p99:7.2f} ms  {p99 / quiet.percentile_ms(99):6.1f} x"
-        )
+        ratio = p99 / quiet.percentile_ms(99)
+        text = f"{name:28} p50 {self.percentile_ms(50):7.2f} ms  p99 {p99:7.2f} ms  {ratio:6.1f} x"
         if not self.flood_s:
             return text
         served, refused, size = (self.flood[key] / self.flood_s for key in ("200", "503", "bytes"))

@@ -13,6 +13,7 @@
     DIR/cache/<node>/*.recon              the daemons' reports of their passes
     DIR/cache/requests.day                the proxy's request statistics for the last 24 hours
     DIR/cache/usage.db                    the proxy's requests by user and bucket (db/usage_ledger.py)
+    DIR/cache/records/                    the recent records of requests and commands (0700)
     DIR/run/                              the supervisor's control socket and lock (0700)
 
 A cluster exists if DIR/etc exists. Init writes everything to a draft directory and renames it to DIR/etc last.
@@ -68,6 +69,11 @@ class ClusterDirectory:
     @property
     def usage_ledger(self) -> Path:
         return self.root / "cache" / "usage.db"
+
+    @property
+    def recent_records(self) -> Path:
+        """The directory of the spool of records (cluster/activity/node_records.py)."""
+        return self.root / "cache" / "records"
 
     @property
     def exists(self) -> bool:

@@ -17,7 +17,7 @@ from objstore.authz.iam.directory import IamDirectory
 from objstore.authz.iam.principal import EXTERNAL_USER, PRINCIPAL, ExternalUser, IamPrincipal
 from objstore.authz.iam.sealed_ids import OWNER_BYTES_MAX
 from objstore.authz.iam.service import IDENTITIES, DirectoryChangeRefused, IdentityService, principal_of
-from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE
+from objstore.authz.reasons import ACCOUNT_ADMIN, NO_RULE, describe_reason
 from objstore.authz.s3_acl import owner_of
 from objstore.http.status import HTTPStatus
 from objstore.http.wsgi import environ as keys
@@ -110,6 +110,9 @@ class IamEndpoint:
         # An account ACL can be withdrawn, so it must not let its users create keys or remove their own policies.
         is_by_acl = probe.get(keys.ACCESS_REASON, NO_RULE)[0] == ACCOUNT_ADMIN
         is_administrator = is_owner and not is_by_acl and not key_tokens.is_limited(probe)
+        notes_of(environ).rule = describe_reason(
+            probe.get(keys.ACCESS_REASON, NO_RULE) if is_administrator else NO_RULE
+        )
         home: ExternalUser | IamPrincipal | None = probe.get(EXTERNAL_USER) or probe.get(PRINCIPAL)
         owner = user.partition(":")[0]
         if home is not None and home.account == account:
@@ -158,6 +161,11 @@ def _check_caller(caller: IamCaller) -> None:
             f"{caller.arn} is not authorized to use IAM. This needs an identity policy, or credentials of an account "
             "owner that do not expire. With a token, log in as account:user with the user's key.",
         )
+    check_credentials(caller)
+
+
+def check_credentials(caller: IamCaller) -> None:
+    """Refuses the credentials and the accounts that cannot use IAM, whatever their policies. Raises QueryRefused."""
     if caller.is_temporary and ":role/" not in caller.arn:
         raise QueryRefused("AccessDenied", "Temporary credentials can use IAM only if they are a role's.")
     if _OWNER.fullmatch(caller.owner) is None or len(caller.owner.encode()) > OWNER_BYTES_MAX:

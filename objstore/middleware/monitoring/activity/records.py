@@ -13,7 +13,7 @@ from objstore.core.activity.actions import BUCKET, OBJECT, SERVICE, s3_action, s
 from objstore.core.activity.record import S3, SWIFT, AccessLogFacts, RequestItem, RequestRecord
 from objstore.core.activity.redaction import redacted_target
 from objstore.http.server.gateways import TLS_VERSION
-from objstore.http.status import CLIENT_CLOSED_REQUEST, status_line
+from objstore.http.status import CLIENT_CLOSED_REQUEST, error_name
 from objstore.http.wsgi import environ as keys
 from objstore.http.wsgi.environ import Environ, ExchangeRecord
 from objstore.http.wsgi.request_notes import NotedItem, Reason, RequestNotes
@@ -55,10 +55,8 @@ def record_of(
         target = redacted_target(target)
     if is_s3 or notes.api:
         api, bucket, key = notes.api or S3, notes.bucket, notes.key
-        level, selector = (
-            OBJECT if key else BUCKET if bucket else SERVICE,
-            s3_selector(parameters) if parameters else "",
-        )
+        level = OBJECT if key else BUCKET if bucket else SERVICE
+        selector = s3_selector(parameters) if parameters else ""
         action = notes.action or _s3_action(method, level, selector, is_copy=s3_source is not None)
         account, path = _located(notes.decisions, bucket, key)
         version_id, source = parameters.get("versionId", ""), s3_source
@@ -85,12 +83,12 @@ def record_of(
         notes.access_key,
         client or "",
         status,
-        notes.error or _error(status),
+        notes.error or error_name(status),
         received,
         sent,
         ended_s - began_s,
         (first_s or ended_s) - began_s,
-        _rule(notes.decisions, path, status) or _SIGNED_BY.get(groups, ""),
+        notes.rule or _rule(notes.decisions, path, status) or _SIGNED_BY.get(groups, ""),
         method[:_AGENT_MAX],
         _text(target[:_PATH_MAX]),
         _text(agent[:_AGENT_MAX]) if agent else "",
@@ -102,6 +100,7 @@ def record_of(
 
 def access_log_facts(environ: Environ, settings: Mapping[tuple[str, str], str]) -> AccessLogFacts:
     s3: S3Request | None = environ.get(keys.S3_REQUEST)
+    length = environ.get("HTTP_X_AMZ_DECODED_CONTENT_LENGTH", "")[:18]
     return AccessLogFacts(
         settings,
         environ.get("SERVER_PROTOCOL", ""),
@@ -110,6 +109,7 @@ def access_log_facts(environ: Environ, settings: Mapping[tuple[str, str], str]) 
         "" if s3 is None else s3.signature,
         s3 is not None and s3.is_url,
         environ.get(TLS_VERSION, ""),
+        int(length) if length.isascii() and length.isdigit() else 0,
     )
 
 
@@ -165,14 +165,9 @@ def _user(groups: str) -> str:
     return next((group for group in groups.split(",") if ":" in group), "")
 
 
-@lru_cache(maxsize=128)
-def _error(status: int) -> str:
-    return status_line(status)[4:].replace(" ", "") if status >= 400 else ""
-
-
 def _item(item: NotedItem, decisions: _Decisions) -> RequestItem:
     account, bucket, key = _names(item.path)
-    error, rule = item.error or _error(item.status), _rule(decisions, item.path, item.status)
+    error, rule = item.error or error_name(item.status), _rule(decisions, item.path, item.status)
     return RequestItem(
         item.action, account, bucket[:_NAME_MAX], key[:_NAME_MAX], item.version_id[:_NAME_MAX], item.status, error, rule
     )
