@@ -27,5 +27,8 @@ class Throttle(Protocol):
     def admits_to_bucket(self, environ: Environ) -> bool:
         """Applies the limit of the bucket in the path of a request, which must have been authorized."""
 
+    def pace_item(self) -> None:
+        """Waits for the turn of the next object of a bulk request. Each but the first counts as another request."""
+
     def response(self) -> Response:
         """Returns the refusal as a response of the Swift API."""

@@ -9,6 +9,7 @@ from objstore.http.wsgi.environ import Environ, WSGIApp
 from objstore.http.wsgi.errors import error_response
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.subrequest import call
+from objstore.http.wsgi.throttle import THROTTLE
 
 _log = logging.getLogger("objstore.bulk")
 
@@ -16,6 +17,8 @@ _log = logging.getLogger("objstore.bulk")
 def status_of(app: WSGIApp, environ: Environ) -> int:
     """Sends a subrequest, discards the body and returns the status. An exception is converted to its HTTP status."""
     method, path = environ["REQUEST_METHOD"], environ["PATH_INFO"]
+    if method != "HEAD" and THROTTLE in environ:
+        environ[THROTTLE].pace_item()
     status = _status_of(app, environ)
     if method != "HEAD":
         level = "Object" if path.rstrip("/").count("/") > 3 else "Container"

@@ -34,22 +34,21 @@ _LEDGER_ERRORS = (sqlite3.Error, Busy, OSError)
 _log = logging.getLogger("objstore.usage")
 
 
-def _definitions(kind: str, whose: str) -> tuple[MetricDefinition, ...]:
-    """Returns the metrics of a kind, in the order of UsageCounts and then of StoredSize."""
+def _definitions(kind: str) -> tuple[MetricDefinition, ...]:
+    """Returns the metrics of a kind, in the order of UsageCounts and then the stored bytes."""
     name, labels = f"objstore_{kind}", (kind,)
     return (
-        MetricDefinition(f"{name}_requests_total", "counter", f"Requests of a {kind}.", labels),
-        MetricDefinition(f"{name}_throttled_total", "counter", "Those that a rate limit refused.", labels),
-        MetricDefinition(f"{name}_received_bytes_total", "counter", "Bytes in their bodies.", labels),
-        MetricDefinition(f"{name}_sent_bytes_total", "counter", "Bytes in their responses.", labels),
-        MetricDefinition(f"{name}_stored_bytes", "gauge", f"Bytes in {whose}, cluster-wide.", labels),
-        MetricDefinition(f"{name}_objects", "gauge", f"Objects in {whose}, cluster-wide.", labels),
+        MetricDefinition(f"{name}_requests_total", "counter", "Requests.", labels),
+        MetricDefinition(f"{name}_throttled_total", "counter", "Requests above a limit.", labels),
+        MetricDefinition(f"{name}_received_bytes_total", "counter", "Bytes received.", labels),
+        MetricDefinition(f"{name}_sent_bytes_total", "counter", "Bytes sent.", labels),
+        MetricDefinition(f"{name}_stored_bytes", "gauge", "Bytes stored, cluster-wide.", labels),
     )
 
 
-_BY_KIND = {BUCKET: _definitions(BUCKET, "a bucket"), USER: _definitions(USER, "the buckets that a user created")}
+_BY_KIND = {kind: _definitions(kind) for kind in (BUCKET, USER)}
 DEFINITIONS = (*_BY_KIND[BUCKET], *_BY_KIND[USER])
-_COUNTERS, _GAUGES = slice(0, 4), slice(4, 6)
+_COUNTERS, _GAUGES = slice(0, 4), slice(4, 5)
 
 
 class UsageMeter:
@@ -59,12 +58,18 @@ class UsageMeter:
     """
 
     def __init__(
-        self, ledger: UsageLedger, names_max: int, stored: Callable[[], UsageRows], now: Callable[[], float] = time.time
+        self,
+        ledger: UsageLedger,
+        names_max: int,
+        stored: Callable[[], UsageRows],
+        now: Callable[[], float] = time.time,
+        spawn: Callable[[Callable[[], None]], object] = green.spawn,
     ) -> None:
         self._ledger = ledger
         self._names_max = names_max
         self._read_stored = stored
         self._now = now
+        self._spawn = spawn
         self._threads, self._stored_threads = green.ThreadPool(1), green.ThreadPool(1)
         self._counts: dict[tuple[str, str, str], list[int]] = {}
         """The unsaved counts by (user, account, bucket)."""
@@ -94,7 +99,7 @@ class UsageMeter:
             row[3] += record.sent_bytes
         if not self._is_scheduled:
             self._is_scheduled = True
-            green.spawn(self._save_later)
+            self._spawn(self._save_later)
 
     def save(self) -> None:
         """Adds the counts to the ledger. If that fails, they are lost, so that a full disk cannot exhaust memory."""
@@ -127,7 +132,7 @@ class UsageMeter:
         finally:
             self._is_scheduled = bool(self._counts)
             if self._is_scheduled:
-                green.spawn(self._save_later)
+                self._spawn(self._save_later)
 
     def _add(self, counts: dict[tuple[str, str, str], list[int]], existing: set[tuple[str, str]]) -> None:
         if not counts:

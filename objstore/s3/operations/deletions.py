@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from xml.etree.ElementTree import Element
 
 from objstore.authz.operation import PRECONDITIONS, precondition_values
@@ -16,9 +17,11 @@ from objstore.http.status import HTTPStatus
 from objstore.http.wsgi.environ import CONDITION, DELETE_MARKER
 from objstore.http.wsgi.request_notes import NotedItem, notes_of
 from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.concurrency.bounded_map import bounded_map
 from objstore.s3 import conditions
 from objstore.s3.call import VERSION_ID, S3Call, query_of_version
+from objstore.s3.heartbeat import with_heartbeat
 from objstore.s3.operations.versions import written_at
 from objstore.s3.protocol import checksums, control_characters, etags
 from objstore.s3.protocol.documents import Content, document, parsed, text_in
@@ -194,10 +197,20 @@ def delete_many(call: S3Call) -> Response:
         raise S3Error("MalformedXML", f"The request must list 1 to {most} objects, not {len(named)}.")
     targets = [_parse_target(each, has_controls=readable is not body) for each in named]
     account = call.account  # A missing bucket fails the whole request.
+    is_quiet = (text_in(request, "Quiet") or "").lower() == "true"
+    delete = partial(_delete_targets, call, account, targets, is_quiet=is_quiet)
+    # Under a rate limit, the keys can take longer than a client waits for a response.
+    return with_heartbeat(environ, delete) if THROTTLE in environ else delete()
+
+
+def _delete_targets(call: S3Call, account: str, targets: Sequence[DeleteTarget], *, is_quiet: bool) -> Response:
+    environ = call.environ
     outcomes: dict[int, DeletedObject | S3Error] = {}
 
     def remove_in_turn(positions: Sequence[int]) -> None:
         for position in positions:
+            if THROTTLE in environ:
+                environ[THROTTLE].pace_item()
             target = targets[position]
             outcome = outcomes[position] = _outcome(call, target)
             result = (outcome.status, outcome.code) if isinstance(outcome, S3Error) else (HTTPStatus.NO_CONTENT, "")
@@ -205,7 +218,6 @@ def delete_many(call: S3Call) -> Response:
             notes_of(environ).add_item(NotedItem("DeleteObject", path, *result, target.version_id or ""))
 
     bounded_map(call.settings.multi_delete_concurrency, remove_in_turn, _by_key(targets))
-    is_quiet = (text_in(request, "Quiet") or "").lower() == "true"
     content = [
         _shown(each, outcomes[position])
         for position, each in enumerate(targets)

@@ -13,6 +13,7 @@ from objstore.http.telemetry.request_counts import RequestCounts
 from objstore.http.wsgi.environ import IS_S3, RESELLER
 from objstore.http.wsgi.response import Response
 from objstore.middleware.monitoring import metrics as module
+from objstore.middleware.monitoring import usage
 from objstore.middleware.monitoring.metrics import (
     DEFINITIONS,
     Metrics,
@@ -156,7 +157,9 @@ def test_names_are_as_prometheus_wants_them():
         assert re.fullmatch(r"objstore_[a-z]+(_[a-z]+)*", definition.name)
         assert definition.name.endswith("_total") is (definition.kind == "counter")
         assert not re.search(r"_(ms|milliseconds|minutes|kb|mb|percent)(_|\Z)", definition.name)
-        assert definition.text.endswith(".") and not {"account", "container", "object", "bucket"} & {*definition.labels}
+        assert definition.text.endswith(".")
+        names_of_clients = {"account", "container", "object", "bucket", "user"} & {*definition.labels}
+        assert not names_of_clients or definition in usage.DEFINITIONS, "only usage bounds the number of such names"
 
 
 @pytest.mark.parametrize("definition", DEFINITIONS, ids=lambda definition: definition.name)

@@ -7,7 +7,7 @@ gains nothing but the wait.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 
 from objstore.authz.evaluation import is_signed_with_account_key
@@ -44,6 +44,7 @@ class RequestThrottle:
     _caller = ""
     _is_admitted = False
     _is_repetition = False
+    _has_items = False
     _unpaced_bytes = 0
 
     def __init__(
@@ -77,6 +78,11 @@ class RequestThrottle:
         is_admitted = self._admits(self._bucket_of(environ))
         self._is_admitted = True
         return is_admitted
+
+    def pace_item(self) -> None:
+        if self._has_items and not self.refusal:
+            self._take_turn(self._charged, self._now())
+        self._has_items = True
 
     def response(self) -> Response:
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, "" if self._client["REQUEST_METHOD"] == "HEAD" else self.refusal)
@@ -125,15 +131,19 @@ class RequestThrottle:
             if self.refusal:
                 self._shared.mark(self._signature())
                 return False
-        wait_s = max(each.requests.wait_s(now_s) for each in new)
-        for each in new:
-            each.requests.charge(now_s)
         self._charged += new
         if rates := [each.limit.bandwidth for each in self._charged if each.limit.bandwidth]:
             self.piece_bytes = min(min(rates) // _PIECES_PER_S, _PIECE_BYTES_MAX)
+        self._take_turn(new, now_s)
+        return True
+
+    def _take_turn(self, allowances: Sequence[Allowance], now_s: float) -> None:
+        wait_s = 0.0
+        for each in allowances:
+            wait_s = max(wait_s, each.requests.wait_s(now_s))
+            each.requests.charge(now_s)
         if wait_s:
             self._sleep(wait_s)
-        return True
 
     def _refusal_by(self, allowance: Allowance, now_s: float) -> str:
         """Returns why a limit refuses the request, or ""."""
