@@ -9,6 +9,9 @@ import pytest
 
 from tests.clients.machine import MC
 from tests.clients.tools import from_conda_forge, python_with
+from tests.cluster.test_limits_and_usage import refusal
+from tests.s3.client import Client
+from tests.s3.signing import Signer
 from tests.support.cluster import PATIENCE_S, Cluster, objstore, until
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -52,3 +55,18 @@ def test_a_client_recovers_from_refusals(tmp_path, tools, client):
             return sum(row["throttled"] for row in json.loads(objstore("usage", root, "--json")[1])["users"])
 
         until(refusals, "the client has met refusals")
+
+
+def test_a_service_account_counts_as_its_user(tmp_path):
+    with Cluster(tmp_path / "cluster", nodes=1, replicas=1) as cluster:
+        root, environ = cluster.directory.root, {"HOME": str(tmp_path), "MC_UPDATE": "off"}
+        for words in (
+            ["alias", "set", "store", cluster.endpoint, "admin:admin", cluster.key(), "--api", "s3v4"],
+            ["admin", "user", "add", "store", "backup", SECRET],
+            ["admin", "user", "svcacct", "add", "store", "backup", "--access-key", "nightly", "--secret-key", SECRET],
+        ):
+            subprocess.run([from_conda_forge("mc", MC), *words], env=environ, check=True, timeout=PATIENCE_S)
+        assert objstore("limit", "set", root, "--user", "admin:backup", "--requests", 1)[0] == 0
+        service = Client(cluster.address, Signer("nightly", SECRET))
+        assert refusal(lambda key: service.ask("GET", f"/{BUCKET}/{key}")).code == "SlowDown"
+        until(lambda: "admin:backup" in objstore("usage", root)[1], "the requests count as the user's")

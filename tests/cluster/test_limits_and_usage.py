@@ -18,7 +18,7 @@ import pytest
 
 from objstore.config.cluster import load_cluster
 from objstore.middleware.monitoring.metrics import metrics_token
-from tests.cluster.test_configuration import three_peers
+from tests.cluster.test_configuration import config_reasons, three_peers
 from tests.cluster.test_iam import iam
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -34,7 +34,7 @@ def cluster(tmp_path_factory):
     root = tmp_path_factory.mktemp("limits") / "cluster"
     cluster = Cluster(root, nodes=1, replicas=1, proxy_workers=2, has_console=True).init()
     cluster.configure("container-updater", "interval", 1, kind="container")
-    for user in ("team:alice", "team:bob", "other:eve", "counted:carol"):
+    for user in ("team:alice", "team:bob", "team:dave", "other:eve", "counted:carol"):
         cluster.add_user(user, "key", ".admin")
     with cluster:
         assert s3(cluster, "team:alice").ask("PUT", "/photos").status == 200
@@ -109,11 +109,12 @@ def test_all_credentials_of_a_user_count_as_the_user_in_both_apis(cluster):
 
 
 def test_clients_without_access_use_up_no_allowance_and_meet_no_limit(cluster):
-    forged, eve, nobody = s3(cluster, "team:alice", "wrong"), s3(cluster, "other:eve"), Client(cluster.address, None)
-    with limited(cluster, "user", "team:alice", "--requests", 2), limited(cluster, "bucket", "photos", "--requests", 2):
+    forged, eve, nobody = s3(cluster, "team:dave", "wrong"), s3(cluster, "other:eve"), Client(cluster.address, None)
+    assert s3(cluster, "team:dave").ask("PUT", "/private").status == 200
+    with limited(cluster, "user", "team:dave"), limited(cluster, "bucket", "private"):
         for client in (forged, eve, nobody):
-            assert statuses(lambda key: client.ask("GET", f"/photos/{key}")) == {403}  # noqa: B023
-        assert s3(cluster, "team:alice").ask("GET", "/photos/absent").status == 404
+            assert statuses(lambda key: client.ask("GET", f"/private/{key}")) == {403}  # noqa: B023
+        assert s3(cluster, "team:dave").ask("GET", "/private/absent").status == 404
 
 
 def test_the_limit_of_a_bucket_applies_to_every_way_in_and_to_no_other_bucket(cluster):
@@ -139,16 +140,24 @@ def test_the_limit_of_a_bucket_applies_to_every_way_in_and_to_no_other_bucket(cl
         assert statuses(lambda key: bob.ask("GET", "/")) == {200}
 
 
-def test_deleting_many_keys_at_once_is_no_way_around_a_limit(cluster):
-    """A limit can only make the requests take longer, so the test holds on a slow machine too."""
-    bob, keys = s3(cluster, "team:bob"), [f"absent{number}" for number in range(41)]
+@pytest.mark.long
+@pytest.mark.parametrize("api", ["s3", "swift"])
+@pytest.mark.parametrize(("kind", "name"), [("user", "team:bob"), ("bucket", "photos")])
+def test_deleting_many_keys_at_once_uses_up_the_allowance(cluster, api, kind, name):
+    bob, keys = s3(cluster, "team:bob"), [f"absent{number}" for number in range(30)]
     xml = f"<Delete>{''.join(f'<Object><Key>{key}</Key></Object>' for key in keys)}</Delete>".encode()
     names, token = "\n".join(f"/photos/{key}" for key in keys).encode(), {"X-Auth-Token": cluster.token("team:bob")}
-    with limited(cluster, "user", "team:bob", "--requests", 40):
-        began_s = time.monotonic()
-        assert bob.ask("POST", "/photos?delete", xml, {"Content-MD5": _md5(xml)}).texts("Deleted/Key") == keys
-        until(lambda: b"Not Found: 41" in bob.send("POST", "/v1/AUTH_team?bulk-delete", names, token).body, "a turn")
-        assert time.monotonic() - began_s >= 1
+
+    def is_deleted():
+        if api == "s3":
+            return bob.ask("POST", "/photos?delete", xml, {"Content-MD5": _md5(xml)}).texts("Deleted/Key") == keys
+        return b"Not Found: 30" in bob.send("POST", "/v1/AUTH_team?bulk-delete", names, token).body
+
+    with limited(cluster, kind, name, "--requests", 5), ThreadPoolExecutor(1) as pool:
+        deletion = pool.submit(until, is_deleted, "the keys are deleted")
+        # These requests alone stay below the limit.
+        until(lambda: bob.ask("GET", f"/photos/key{next(_numbers)}").status == 503, "a refusal", poll_s=0.5)
+        assert deletion.result()
 
 
 def _md5(body):
@@ -253,4 +262,4 @@ def test_limits_reach_all_nodes_and_usage_sums_them(tmp_path):
             third.start()
             for client in clients:
                 until(lambda: refusal(lambda key: client.ask("GET", f"/shared/{key}")).code == "SlowDown", "a limit")  # noqa: B023
-            assert '"config"' not in objstore("status", third.directory.root, "--json")[1]
+            until(lambda: not config_reasons(third), "no node reports a problem with the entry", poll_s=1)

@@ -44,7 +44,7 @@ class RequestThrottle:
     _caller = ""
     _is_admitted = False
     _is_repetition = False
-    _has_items = False
+    _unpaced_items = -1
     _unpaced_bytes = 0
 
     def __init__(
@@ -77,12 +77,12 @@ class RequestThrottle:
     def admits_to_bucket(self, environ: Environ) -> bool:
         is_admitted = self._admits(self._bucket_of(environ))
         self._is_admitted = True
+        self._pace_one_item()
         return is_admitted
 
     def pace_item(self) -> None:
-        if self._has_items and not self.refusal:
-            self._take_turn(self._charged, self._now())
-        self._has_items = True
+        self._unpaced_items += 1
+        self._pace_one_item()
 
     def response(self) -> Response:
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, "" if self._client["REQUEST_METHOD"] == "HEAD" else self.refusal)
@@ -136,6 +136,12 @@ class RequestThrottle:
             self.piece_bytes = min(min(rates) // _PIECES_PER_S, _PIECE_BYTES_MAX)
         self._take_turn(new, now_s)
         return True
+
+    def _pace_one_item(self) -> None:
+        """The first items start before the limits are known, and take their turns when they are authorized."""
+        if self._unpaced_items > 0 and self._charged and not self.refusal:
+            self._unpaced_items -= 1
+            self._take_turn(self._charged, self._now())
 
     def _take_turn(self, allowances: Sequence[Allowance], now_s: float) -> None:
         wait_s = 0.0

@@ -34,6 +34,8 @@ class Node:
 
     def _app(self, environ, start_response):
         throttle = environ[THROTTLE]
+        for _ in range(environ.get("early_items", 0)):
+            throttle.pace_item()
         if not (throttle.admits_caller(environ) and throttle.admits_to_bucket(environ)):
             return throttle.response()(environ, start_response)
         assert throttle.admits_caller(environ) and throttle.admits_to_bucket(environ)
@@ -114,7 +116,7 @@ def test_no_pattern_of_requests_and_repetitions_exceeds_the_rate(seed):
 
 def test_the_items_of_a_bulk_request_are_paced_like_requests():
     node = Node({PHOTOS: RateLimit(requests=8)}, is_sequential=True)
-    node.ask(items=25)
+    node.ask(early_items=3, items=22)
     assert node.waits == [1 / 8] * 16
 
 
