@@ -6,8 +6,8 @@ The cluster is the one that `objstore up` creates. A reader sends S3 GETs of 4 K
 a late request counts from its scheduled time. The flood keeps --connections busy, ignores Retry-After, and never
 pauses. Quiet phases and floods alternate, so that other load affects both equally.
 
-Budget: with the limit, the reader's p99 is at most three times its quiet value. The last line compares the proxy's CPU
-time for a refusal with that for a GET.
+Budget: with the limit, the reader's p99 is at most three times its quiet value. The output also compares the proxy's
+CPU time for a refusal with that for a GET. If other processes used a quarter of a core or more, the run proves nothing.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 import http.client
 import multiprocessing
+import os
 import select
 import socket
 import sys
@@ -28,7 +29,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import TextIO
 
-from benchmarks.cpu import cpu_s
+from benchmarks.cpu import cpu_s, machine_cpu_s
 from benchmarks.load import MIB, connect
 from tests.s3.client import Client
 from tests.s3.signing import Signer
@@ -138,6 +139,10 @@ class Bench:
             process.kill()
             process.join()
 
+    def others_cpu_s(self) -> float:
+        """Returns the CPU time of processes that belong neither to the cluster nor to the benchmark."""
+        return machine_cpu_s() - sum(map(cpu_s, set(self._cluster.pids()))) - sum(os.times()[:4])
+
     def proxy_cpu_s(self) -> float:
         return sum(map(cpu_s, self._cluster.pids(role="proxy-server")))
 
@@ -197,12 +202,14 @@ def _measure(bench: Bench, options: argparse.Namespace, stdout: TextIO) -> int:
     quiet, limited, unlimited = Phase(), {each: Phase() for each in FLOODS}, {each: Phase() for each in FLOODS}
     bench.limit("set", "--requests", options.requests, "--bandwidth", options.bandwidth)
     bench.read(Phase(), _SETTLE_S)
+    others_s, began_s = bench.others_cpu_s(), time.perf_counter()
     for _ in range(options.rounds):
         bench.read(quiet, options.seconds)
         for flood, phase in limited.items():
             with bench.flooding(flood, phase):
                 bench.read(phase, options.seconds)
         time.sleep(_SETTLE_S)
+    others = max(0.0, bench.others_cpu_s() - others_s) / (time.perf_counter() - began_s)
     costs = _costs(bench)
     bench.limit("remove")
     for flood, phase in unlimited.items():
@@ -213,6 +220,7 @@ def _measure(bench: Bench, options: argparse.Namespace, stdout: TextIO) -> int:
         print(unlimited[flood].line(f"{flood.name}, no limit", quiet), file=stdout)
         print(limited[flood].line(f"{flood.name}, limited", quiet), file=stdout)
     print(costs, file=stdout)
+    print(f"other processes: {others:.0%} of a core", file=stdout)
     return 0 if all(each.percentile_ms(99) <= P99_BUDGET * quiet.percentile_ms(99) for each in limited.values()) else 1
 
 
