@@ -1,4 +1,4 @@
-"""Measures what the audit log adds to the CPU time of a small S3 request.
+"""Measures what usage, and the audit log together with it, add to the CPU time of a small S3 request.
 
     python -m benchmarks.audit_log [--seconds N] [--method PUT] [--set NAME=VALUE] [--before COMMAND]
 
@@ -29,7 +29,8 @@ from tests.support.events import Webhook
 
 REQUESTS, KEYS = 2000, 100
 VARIANTS: Mapping[str, Sequence[str]] = {
-    "everything off": (),
+    "everything off": ("usage=no",),
+    "usage": ("usage=yes",),
     "audit file": ("audit_file=audit.log",),
     "audit webhook": ("audit_target=hook",),
 }
