@@ -33,7 +33,7 @@ _COLUMNS = ("stored", "objects", "requests", "throttled", "received", "sent")
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_cluster(parser)
-    parser.add_argument("--by", choices=("bucket", "user"), help="show only buckets, or only users")
+    parser.add_argument("--by", choices=("bucket", "user"), help="show only these")
     parser.add_argument(
         "--period",
         choices=PERIODS,
