@@ -222,10 +222,14 @@ def test_usage_is_exact_has_no_invented_names_and_survives_a_restart(cluster):
     assert statuses(lambda key: carol.ask("PUT", f"/counted/{key}", bytes(100))) == {200}
     assert carol.send("PUT", "/v1/AUTH_counted/counted/swift", bytes(50), token).status == 201
     assert carol.send("GET", "/v1/AUTH_counted/counted/swift", b"", token).body == bytes(50)
+    administrator = {"X-Auth-Token": cluster.token("cluster:admin")}
+    again = carol.send("PUT", "/v1/AUTH_counted/counted", b"", administrator)
+    assert again.status == 202
     for client in (s3(cluster, "invented:key"), s3(cluster, "other:eve")):
         client.ask("GET", "/invented/key")
         client.send("OPTIONS", "/v1/AUTH_invented/invented")
-    wanted = {"requests": 11, "received_bytes": 850, "sent_bytes": 50, "stored_bytes": 850, "objects": 9}
+    wanted = {"requests": 12, "received_bytes": 850, "creator": "counted:carol", "stored_bytes": 850, "objects": 9}
+    wanted["sent_bytes"] = 50 + len(again.body)
 
     def is_counted():
         return wanted.items() <= usage(cluster).get("AUTH_counted/counted", {}).items()
@@ -239,7 +243,7 @@ def test_usage_is_exact_has_no_invented_names_and_survives_a_restart(cluster):
     assert is_counted() and found["counted:carol"]["stored_bytes"] == 850 and "invented" not in str(found)
     bearer = {"Authorization": f"Bearer {metrics_token(load_cluster(cluster.directory.etc).secrets)}"}
     lines = {
-        b'objstore_bucket_requests_total{bucket="AUTH_counted/counted"} 12.0',
+        b'objstore_bucket_requests_total{bucket="AUTH_counted/counted"} 13.0',
         b'objstore_user_stored_bytes{user="counted:carol"} 850.0',
     }
     until(lambda: lines <= set(cluster.raw_request("GET", "/metrics", headers=bearer)[2].splitlines()), "the metrics")

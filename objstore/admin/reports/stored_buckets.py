@@ -30,6 +30,8 @@ from objstore.runtime.clock import SystemClock
 from objstore.runtime.concurrency.timed_calls import call_on_drives
 
 _BUSY_TIMEOUT_S = 0.5
+_OWN_SCAN_S = 10.0
+"""The deadline for the caller's own drives. A command has no earlier results, unlike the agents of other nodes."""
 _REPORTED_MAX = 20_000
 """The most containers that a node reports, so that its response stays within the limit of an agent's report."""
 
@@ -59,7 +61,7 @@ def cluster_buckets(directory: ClusterDirectory) -> StoredBuckets:
     others = query_other_nodes(
         directory, lambda client, node: _parsed(client.report(node, "buckets")), RESPONSE_TIMEOUT_S
     )
-    reports = [_local(directory), *others.good.values()]
+    reports = [_local(directory, _OWN_SCAN_S), *others.good.values()]
     notes = [f"The drives of node {name} are not included: {problem}" for name, problem in others.problems.items()]
     if not all(is_complete for _, is_complete in reports):
         notes.append("Not all databases could be read in time, so stored sizes may be missing.")
@@ -89,7 +91,7 @@ def buckets_of(replicas: Iterable[ContainerSize]) -> StoredBuckets:
 
 def buckets_report(directory: ClusterDirectory) -> dict[str, Any]:
     """Returns the report that this node sends to other nodes."""
-    replicas, is_complete = _local(directory)
+    replicas, is_complete = _local(directory, SCAN_S)
     largest = sorted(set(replicas), key=lambda each: -each.stored_bytes)
     return {"containers": largest[:_REPORTED_MAX], "is_complete": is_complete and len(largest) <= _REPORTED_MAX}
 
@@ -106,9 +108,9 @@ def _parsed(report: Fields) -> tuple[list[ContainerSize], bool]:
     return replicas, report.truth("is_complete")
 
 
-def _local(directory: ClusterDirectory) -> tuple[list[ContainerSize], bool]:
-    drives, until_s = local_drives(directory, "container"), time.monotonic() + SCAN_S
-    results = call_on_drives({str(each): partial(_of_drive, each, until_s) for each in drives}, SCAN_S + GRACE_S)
+def _local(directory: ClusterDirectory, scan_s: float) -> tuple[list[ContainerSize], bool]:
+    drives, until_s = local_drives(directory, "container"), time.monotonic() + scan_s
+    results = call_on_drives({str(each): partial(_of_drive, each, until_s) for each in drives}, scan_s + GRACE_S)
     is_complete = len(results) == len(set(drives)) and all(is_complete for _, is_complete in results.values())
     return [each for replicas, _ in results.values() for each in replicas], is_complete
 

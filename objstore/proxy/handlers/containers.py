@@ -122,9 +122,10 @@ class ContainerHandlers:
     def _creator(self, environ: Environ, account: str, container: str) -> Headers:
         """Returns the header that records who creates a new container, whose stored bytes then count as that user's."""
         user = user_in(environ.get(REMOTE_USER) or "")
-        if not user or container.startswith(RESERVED) or self._infos.container(environ, account, container).exists:
+        if not user or container.startswith(RESERVED):
             return []
-        return [(title(CREATOR_SYSMETA), quoted(user))]
+        is_new = self._infos.container(environ, account, container).status == HTTPStatus.NOT_FOUND
+        return [(title(CREATOR_SYSMETA), quoted(user))] if is_new else []
 
     def _has_other_policy(self, environ: Environ, account: str, container: str, policy: Policy) -> bool:
         """Returns whether a strong read shows that the replicas will refuse a PUT with this policy.
