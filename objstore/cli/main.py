@@ -34,6 +34,8 @@ COMMANDS = {
     "doctor": "check a node, its drives and its configuration, and suggest fixes",
     "trace": "follow the requests of all nodes live, or search the recent ones",
     "metrics": "print the scrape configuration for Prometheus, with all servers and the token",
+    "usage": "show the requests, traffic and stored bytes of each bucket and user",
+    "limit": "limit the request rate and bandwidth of users and buckets",
     "env": "print the settings for aws, rclone, s3cmd, mc and swift",
     "down": "stop a running cluster",
     "recovery-key": "show or replace the key with which a lost directory is restored from its drives",

@@ -33,7 +33,7 @@ from objstore.cluster.strict_json import Fields
 from objstore.config.boot import settings_for, swift_dir_of
 from objstore.config.errors import ConfigError
 from objstore.config.settings import reads
-from objstore.console.api import cluster, drives, event_targets, nodes, records, users
+from objstore.console.api import cluster, drives, event_targets, nodes, records, usage, users
 from objstore.console.api import settings as settings_api
 from objstore.console.api.request import AdminRequest, ConsoleRefused
 from objstore.console.callers import ConsoleAuthenticator
@@ -226,6 +226,10 @@ ADMINISTRATION: Mapping[tuple[str, str], Callable[[AdminRequest], object]] = {
     ("POST", "/api/v1/record-queries"): records.query,
     ("GET", "/api/v1/traffic"): cluster.traffic,
     ("GET", "/api/v1/totals"): cluster.totals,
+    ("GET", "/api/v1/usage"): usage.usage,
+    ("GET", "/api/v1/usage/PERIOD"): usage.usage,
+    ("GET", "/api/v1/limits"): usage.list_limits,
+    ("POST", "/api/v1/limits"): usage.change_limit,
     ("GET", "/api/v1/rings"): cluster.rings,
     ("GET", "/api/v1/processes"): cluster.processes,
     ("POST", "/api/v1/steps"): nodes.pause,

@@ -27,11 +27,12 @@ from objstore.http.wsgi.form_data import is_form
 from objstore.http.wsgi.free_space import lacks_space
 from objstore.http.wsgi.request_notes import notes_of
 from objstore.http.wsgi.response import Response
+from objstore.http.wsgi.throttle import THROTTLE
 from objstore.runtime.clock import Clock, SystemClock
 from objstore.runtime.concurrency import cohorts
-from objstore.s3.auth.authentication import AUTHENTICATION, Authentication, check_unsigned, payload_of
+from objstore.s3.auth.authentication import AUTHENTICATION, Authentication, check_rate_limits, check_unsigned, payload_of
 from objstore.s3.call import S3Call
-from objstore.s3.failures import TARGET, failure_response
+from objstore.s3.failures import TARGET, as_slow_down, failure_response
 from objstore.s3.forms.upload import FormUpload
 from objstore.s3.iam.endpoint import is_signed_iam_request
 from objstore.s3.iam.front import IamFront
@@ -139,6 +140,8 @@ class S3:
             response = admin_response(self._app, environ, self._authentication, self._settings, self._clock)
         else:
             response = self._respond(environ, bucket)
+            if THROTTLE in environ and environ[THROTTLE].refusal and TARGET in environ:
+                response = as_slow_down(environ, response, environ[THROTTLE].refusal)
         cohorts.next_stage()
         transaction = environ.get(keys.TRANSACTION_ID, "")
         headers = [(_shown_name(name), value) for name, value in response.headers.items()]
@@ -186,6 +189,7 @@ class S3:
                 signed.key.identify(environ)
                 if EVENT_LIST in query:
                     environ[AUTHENTICATION] = self._authentication
+                check_rate_limits(environ)
             else:
                 check_unsigned(environ)
             cohorts.next_stage()

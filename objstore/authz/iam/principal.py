@@ -67,3 +67,8 @@ class IamPrincipal:
 
     def is_within_boundaries(self, request: PolicyRequest) -> bool:
         return all(each.verdict(request) for each in (self.boundary, self.key_policy) if each is not None)
+
+
+def user_in(groups: str) -> str:
+    """Returns account:user from a REMOTE_USER, or "". It is the first group with a colon."""
+    return next((group for group in groups.split(",") if ":" in group), "")

@@ -15,6 +15,7 @@ from objstore.authz.reasons import ACCOUNT_OWNER, IDENTITY_POLICY, NO_RULE, desc
 from objstore.authz.s3_acl import arn_of
 from objstore.http.wsgi.environ import SESSION, Environ
 from objstore.http.wsgi.request_notes import notes_of
+from objstore.s3.auth.authentication import check_rate_limits
 
 ActionValues = Mapping[str, Sequence[str]]
 """The condition values that belong to an action, by lower-case key."""
@@ -38,8 +39,9 @@ class IamCaller:
 
     @classmethod
     def of_key(cls, environ: Environ, key: AccessKey) -> IamCaller:
-        """Returns the signer of a request. Raises UserDirectoryUnavailable."""
+        """Returns the signer of a request. Raises UserDirectoryUnavailable, or S3Error above a rate limit."""
         key.identify(environ)
+        check_rate_limits(environ)
         notes_of(environ).rule = describe_reason(ACCOUNT_OWNER) if key.is_administrator and key.session is None else ""
         is_administrator = key.is_administrator and key.session is None
         return cls(environ, key.account, key.owner, key.user, is_administrator, principal_of(environ))
