@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from objstore.cli.cluster.init import drive_weight
+from objstore.cli.drive_lists import DriveList
 from objstore.cli.terminal import FAILED, OK, USAGE, CommandError, Terminal
 from objstore.cluster.agent.join import JoinPlan, join
 from objstore.cluster.agent.join_draft import DRAFT
@@ -39,7 +40,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--token", default="", help="the join token")
     parser.add_argument("--zone", required=True, help="this node's failure domain, a word such as z2")
     parser.add_argument(
-        "--drives", required=True, nargs="+", type=Path, metavar="PATH", help="this node's drives, as directories"
+        "--drives",
+        required=True,
+        nargs="+",
+        action=DriveList,
+        metavar="PATH",
+        help="this node's drives, as directories",
     )
     parser.add_argument(
         "--dir", type=Path, default=DIRECTORY, metavar="DIR", help="configuration directory (default: %(default)s)"

@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TextIO
 
+from objstore.cli.drive_lists import DriveList
 from objstore.cli.rescue.bodies import ObjectBodies
 from objstore.cli.rescue.catalog import FoundObject, NotRescued, RescueCatalog
 from objstore.cli.rescue.folder import WORK, RescueFolder
@@ -45,7 +46,9 @@ _now_s = time.time
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("folder", metavar="FOLDER", type=Path, help="an empty folder, or that of an earlier run")
-    parser.add_argument("--drives", metavar="PATH", type=Path, nargs="+", required=True, help="the drives to read")
+    parser.add_argument(
+        "--drives", metavar="PATH", action=DriveList, nargs="+", required=True, help="the drives to read"
+    )
     parser.add_argument("--bucket", action="append", default=[], help="copy only this bucket (may be repeated)")
     parser.add_argument("--versions", action="store_true", help=f"also copy older versions, to FOLDER/{_VERSIONS}")
 

@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from objstore.cluster.state.members import is_host_name, normal_host
+from objstore.core.ellipses import expanded
 from objstore.core.errors import DomainError
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.net.listen import is_free
@@ -30,11 +31,16 @@ class NotYet(DomainError):
 
 
 def parse_peers(text: str) -> tuple[str, ...]:
-    """Parses hosts that are separated by commas or white space. Raises PeerListError.
+    """Parses hosts that are separated by commas or white space, and may have ranges. Raises PeerListError.
 
     The result is in natural order (n2 before n10), so the order in which the hosts are given does not matter.
     """
-    words = [word for word in re.split(r"[\s,]+", text.strip("\ufeff \t\r\n\"'")) if word]
+    words: list[str] = []
+    for word in filter(None, re.split(r"[\s,]+", text.strip("\ufeff \t\r\n\"'"))):
+        try:
+            words += expanded(word)
+        except ValueError as error:
+            raise PeerListError(f"{word!r:.80}: {error}") from None
     if not 0 < len(words) <= PEERS_MAX:
         raise PeerListError(f"expected 1 to {PEERS_MAX} hosts, as in node1,node2,node3, but got {len(words)}")
     hosts = [parse_peer(word) for word in words]

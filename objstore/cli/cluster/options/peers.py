@@ -34,7 +34,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--peers",
         default="",
         metavar="HOST,HOST,...",
-        help=f"host names of all nodes, including this one; every node needs the same list and {SECRET_VARIABLE}",
+        help="host names of all nodes, including this one, such as node{1...4}; every node needs the same list and "
+        + SECRET_VARIABLE,
     )
     group.add_argument(
         "--peer-name",
