@@ -24,6 +24,7 @@ from objstore.cluster.recovery.drive_places import NodePlaces, node_places, rest
 from objstore.cluster.setup import linked_drives
 from objstore.runtime.disk.devices import LINKED_DATA, is_mounted
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.minio_drives import minio_refusal
 
 
 def is_in_place(arguments: argparse.Namespace) -> bool:
@@ -52,6 +53,8 @@ def run(arguments: argparse.Namespace, terminal: Terminal) -> int:
         data = Path(os.path.realpath(drive))
         _check_mounted(directory, node, drive, data)
         is_new = not data.is_dir()
+        if is_new and (refusal := minio_refusal(data)):
+            raise CommandError(refusal, code=FAILED)
         if is_new and not arguments.plan:
             linked_drives.create(data.parent, Fs())
             linked_drives.create_stale(data, Fs())

@@ -102,6 +102,8 @@ def _restore_missing(
 ) -> int | None:
     """Creates DIR/etc if the drives have a copy, and returns its generation."""
     found = survey(given, _RECOVERY_S)
+    if refusals := _minio_refusals(found):
+        raise CommandError(*refusals)
     restore.check_one_origin(found)
     for path, drive in found.items():
         if drive.problem:
@@ -204,6 +206,8 @@ def _move(
     is_restored: bool = False,
 ) -> None:
     nodes = drive_places.node_places(directory)
+    for refusal in _minio_refusals(found):
+        terminal.report_problem(f"warning: {refusal}")
     for message in drive_places.place_drives(directory, nodes, given, found, Fs()):
         terminal.say(message)
     if nodes and all(node.devices.parent == directory.nodes and not node.devices.is_dir() for node in nodes):
@@ -218,6 +222,10 @@ def _move(
         )
     with suppress(OSError):  # A full directory must start.
         drive_places.remember_links(directory, drive_places.node_places(directory), Fs())
+
+
+def _minio_refusals(found: Mapping[Path, FoundDrive]) -> list[str]:
+    return list(dict.fromkeys(drive.minio_refusal for drive in found.values() if drive.minio_refusal))
 
 
 def _catch_up(directory: ClusterDirectory) -> str:

@@ -14,6 +14,7 @@ from objstore.ring.identity.drive_label import DIRECTORY as LABELS
 from objstore.ring.identity.drive_label import read_labels
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.devices import LINKED_DATA
+from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.process import expendable
 
 
@@ -25,6 +26,7 @@ class FoundDrive:
     cluster, name, address: The fields of one of its labels, or "" if it has none.
     copy: The header of its copy of the configuration, if that is intact.
     problem: Why the drive or its copy cannot be read, or "".
+    minio_refusal: The message for a path that is on a drive of MinIO, or "".
     """
 
     data: str
@@ -36,11 +38,12 @@ class FoundDrive:
     copy: CopyHeader | None = None
     problem: str = ""
     has_later_format: bool = False
+    minio_refusal: str = ""
 
     @property
     def is_blank(self) -> bool:
         """Whether nothing shows that a cluster has used the path. It may be an empty mount point."""
-        return not (self.cluster or self.copy or self.problem)
+        return not (self.cluster or self.copy or self.problem or self.minio_refusal)
 
 
 def survey(paths: Iterable[Path], deadline_s: float) -> dict[Path, FoundDrive]:
@@ -67,6 +70,8 @@ def _inspect(path: Path) -> FoundDrive:
         found = FoundDrive(str(data), exists=data.is_dir(), is_mounted=os.path.ismount(found.data))
         if (label := next(iter(read_labels(data).values()), None)) is not None:
             found = replace(found, cluster=label.cluster, name=label.name, address=label.addresses[0])
+        elif refusal := minio_refusal(data):
+            return replace(found, minio_refusal=refusal)
         copy = read_copy(data)
         return replace(found, copy=copy.header if copy else None)
     except UnusableCopy as error:

@@ -12,6 +12,7 @@ import os
 import secrets
 import shutil
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -29,7 +30,10 @@ from objstore.config.server import ServerSettings
 from objstore.consistency.fault_tolerance import database_replicas_for
 from objstore.core.policy import PACKED_ENGINE, ErasureScheme
 from objstore.erasure.library import unavailable_reason
+from objstore.ring.identity.drive_label import read_labels
+from objstore.runtime.disk.devices import LINKED_DATA
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.minio_drives import minio_refusal
 from objstore.runtime.net.listen import format_address, is_free, listen
 
 STORAGE_IP = "127.0.0.1"
@@ -129,6 +133,7 @@ def first_admin() -> Admin:
 def check_directory(root: Path, fs: Fs) -> None:
     """Creates a directory if necessary, and checks that it is writable and supports extended attributes. Raises
     InitError."""
+    check_not_minios(root)
     try:
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         fd, path = fs.open_temporary(str(root), prefix=".check.")
@@ -146,6 +151,15 @@ def check_directory(root: Path, fs: Fs) -> None:
     finally:
         os.close(fd)
         fs.unlink(path)
+
+
+def check_not_minios(path: Path) -> None:
+    """Raises InitError if a path is on a drive of MinIO, unless a cluster already has its directory or data there."""
+    if refusal := minio_refusal(path):
+        with suppress(OSError):
+            if ClusterDirectory(path).swift_conf.is_file() or read_labels(path) or read_labels(path / LINKED_DATA):
+                return
+        raise InitError(refusal)
 
 
 def check_plan(plan: InitPlan) -> None:

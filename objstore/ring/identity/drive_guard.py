@@ -26,6 +26,7 @@ from objstore.ring.identity.drive_label import (
 from objstore.ring.identity.places import LivePlaces, Places
 from objstore.runtime.concurrency.timed_calls import call_with_timeout
 from objstore.runtime.disk.fs import Fs
+from objstore.runtime.disk.minio_drives import minio_refusal
 
 RECHECK_S = 60.0
 """The age at which a cached decision is made again. This also retries a label that could not be written."""
@@ -137,6 +138,8 @@ class DriveGuard:
                 f"the drive at {path} is not used, because it is mounted in another drive's place: it is {label.place} "
                 "of this cluster; mount each drive at its own place"
             )
+        if not labels and (refusal := minio_refusal(Path(path))):
+            return refusal
         if not labels and (file := self._foreign_file(Path(path))) is not None:
             return (
                 f"the drive at {path} is not used, because it holds data of another cluster ({file.relative_to(path)} "
